@@ -32,7 +32,8 @@ if TYPE_CHECKING:
     from pathlib import Path
     from types import TracebackType
 
-KINDS = ("run.start", "cluster", "result", "teardown", "note", "run.end")
+DRILL_KINDS = ("drill.start", "drill.step", "drill.event", "drill.objective", "drill.end")
+KINDS = ("run.start", "cluster", "result", "teardown", "note", "run.end", *DRILL_KINDS)
 """What a line can be about; the data of each is described in the documentation of the record."""
 GENESIS = "0" * 64
 """The ``prev`` of the first line."""

@@ -1,0 +1,96 @@
+"""A sample record of a drill."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any
+from unittest.mock import patch
+
+from pytest_k8sha import _clock
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.continuity.drill_record import Attachment, End, Event, Finding, Objective, People, Plan, Step
+from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.safety.hash_chain import Record
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+SOURCE = b"name: lost-quorum\n"
+PLAN = Plan(
+    name="lost-quorum",
+    scenario="Two of three etcd members are lost, and the cluster is restored from a snapshot.",
+    service="shop",
+    scope=("etcd and the API servers of east",),
+    exclusions=("persistent volumes",),
+    people=People(operator="Ada Okafor", witness="李伟", approver="Carla Ruiz", owner="platform team"),
+    clusters=("east",),
+    impact="disrupt",
+    file="lost-quorum.drill.yaml",
+    digest=sha256(SOURCE).hexdigest(),
+    objectives=(Objective(name="rto", limit=60), Objective(name="rpo", limit=300)),
+    steps=(
+        Step(id="1", name="Stop two members", kind="experiment", cluster="east"),
+        Step(id="2", name="Decide", kind="manual", question="Restore from the snapshot?"),
+        Step(id="3", name="Restore", kind="restore", cluster="east", target=45),
+    ),
+)
+
+
+def write_drill(
+    folder: Path,
+    *,
+    rto: tuple[float, float] = (31.2, 31.6),
+    status: drill_record.Status = "completed",
+    resumed: bool = False,
+    started: datetime = datetime(2026, 3, 10, 9, tzinfo=UTC),
+    **plan: Any,
+) -> Path:
+    """Appends a drill to ``folder/record.jsonl``. ``rto`` is judged against 60 s; ``plan`` replaces fields of PLAN."""
+
+    def at(seconds: float) -> datetime:
+        return started + timedelta(seconds=seconds)
+
+    def write(seconds: float, entry: drill_record.Entry) -> None:
+        clock.return_value = at(seconds)
+        drill_record.append(record, drill, entry)
+
+    def step(index: int, start: float, duration: float, **fields: Any) -> None:
+        fields |= {"started": at(start), "duration": duration, "verdict": Verdict.PASSED}
+        write(start + duration, PLAN.steps[index].model_copy(update=fields))
+
+    drill, verdict, reason = nonce("drill"), Verdict.INCONCLUSIVE, "the drill did not reach its end"
+    findings: tuple[Finding, ...] = ()
+    with patch.object(_clock, "wall", return_value=started) as clock, Record(folder / "record.jsonl", drill) as record:
+        (folder / "drill.yaml").write_bytes(SOURCE)
+        record.append("run.start", {"clusters": ["east"]})
+        write(0, Plan.model_validate({**dict(PLAN), **plan}))
+        record.append("cluster", {"name": "east", "provider": "local", "version": "1.34.3", "uid": "5d1c-77"})
+        write(2, Event(kind="fault", time=at(2), text="etcd-0 and etcd-1 stopped", step="1"))
+        step(0, 1, 3, summary="etcd has no quorum", details={"targets": ["etcd-0", "etcd-1"]})
+        write(4, Event(kind="alarm", time=at(4), text="the probe fails"))
+        if status == "crashed":
+            return record.path
+        if resumed:
+            record.append("run.start", {"clusters": ["east"]})
+            write(5, Event(kind="resumed", time=at(5), text="resumed at step 2"))
+        if status == "aborted":
+            write(6, Event(kind="abort", time=at(6), text="interrupted"))
+        if status == "completed":
+            step(1, 5, 4, answer="yes", answered_by="Carla Ruiz", answered_at=at(9))
+            write(9, Event(kind="decision", time=at(9), text="Decide", step="2"))
+            step(2, 9, rto[1] - 7, summary="412 of 412 keys restored")
+            end = 2 + rto[1]
+            write(end, Event(kind="service back", time=at(end)))
+            write(end + 1, Event(kind="data complete", time=at(end + 1)))
+            verdict = Verdict.PASSED if rto[1] <= 60 else Verdict.FAILED if rto[0] > 60 else Verdict.INCONCLUSIVE
+            write(end + 1, Objective(name="rto", limit=60, lo=rto[0], hi=rto[1], verdict=verdict, method="probe"))
+            write(end + 1, Objective(name="rpo", limit=300, lo=1.8, hi=2.1, verdict=Verdict.PASSED, method="ledger"))
+            reason = "" if verdict is Verdict.PASSED else "the RTO of 60 s was not shown"
+            if reason:
+                due = started.date() + timedelta(days=30)
+                findings = (Finding(subject="rto", text=reason, severity="high", owner="platform team", due=due),)
+        source = Attachment(path="drill.yaml", sha256=PLAN.digest, size=len(SOURCE), description="the drill file")
+        write(rto[1] + 4, End(status=status, verdict=verdict, reason=reason, findings=findings, attachments=(source,)))
+        record.append("run.end", {"exitstatus": int(verdict is not Verdict.PASSED)})
+    return record.path
