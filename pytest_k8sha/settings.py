@@ -17,6 +17,7 @@ ENVIRONMENT = {
     "K8SHA_STATE": "where runs, journals and kept fleets are (default: the user's state directory)",
     "K8SHA_MIRROR": "base URL to download programs from, for sites without internet access; none: no download is tried",
     "K8SHA_NODE_IMAGE": "the node image of kind clusters that name none (default: kind's own)",
+    "K8SHA_NOTIFY": "the receivers of notifications, separated by spaces: URLs, env:NAME, file:PATH",
     "K8SHA_PROBE_IMAGE": "the image of the probes that run as pods, on every cluster (default: the provider's)",
 }
 """Every environment variable that is read, with its meaning. The options reference is made from this."""

@@ -39,6 +39,7 @@ COMMANDS = {
     "fleet": ("fleet", "Compare many clusters."),
     "failover": ("failover", "Move a service between clusters, by the mechanism of a plan."),
     "bcp": ("bcp", "Check the files of business continuity."),
+    "notify": ("notify", "Send a test message to receivers of notifications."),
     "recover": ("recover", "Remove what killed runs left behind."),
     "chaos": ("chaos", "Lint and run chaos experiments."),
     "backup": ("manifests", "Make backups of manifests."),

@@ -15,7 +15,7 @@ LAYERS = [
     ["suites"],
     ["lint", "failover", "federation", "backup", "continuity", "chaos", "probes", "tenancy", "workloads"],
     ["checks", "fleet", "kubectl", "providers"],
-    ["kube", "safety"],
+    ["notifications", "kube", "safety"],
     [
         "_plan_file",
         "_durations",

@@ -1,0 +1,1 @@
+"""Notifications to Slack, DingTalk, WeCom, webhooks and e-mail."""
