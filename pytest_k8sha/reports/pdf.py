@@ -1,0 +1,88 @@
+"""Prints a self-contained HTML page as PDF, with a headless Chromium that resolves no host and runs no script."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import tempfile
+from pathlib import Path
+
+from pytest_k8sha import _files, _process
+from pytest_k8sha.errors import EnvironmentFailure, ProgramFailed, ProgramUnavailable
+
+BROWSERS = (
+    "chromium",
+    "google-chrome",
+    "chromium-browser",
+    "microsoft-edge",
+    "/Applications/Chromium.app/Contents/MacOS/Chromium",
+    "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
+)
+_FLAGS = (
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--disable-extensions",
+    "--disable-dev-shm-usage",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND",
+    "--no-pdf-header-footer",
+    "--generate-pdf-document-outline",
+)
+_PREAMBLE = (
+    '<!doctype html><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" '
+    "content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\">"
+)
+
+
+def browser() -> str:
+    """The path of the browser that prints. Raises `ProgramUnavailable`."""
+    configured = os.environ.get("K8SHA_CHROMIUM")
+    for name in [configured] if configured else BROWSERS:
+        if path := shutil.which(name):
+            return path
+    raise ProgramUnavailable(
+        "K8SHA_CHROMIUM names no program" if configured else "a PDF needs Chromium or Chrome, and neither is on PATH",
+        value=configured or None,
+        remedy="install Chromium, or set K8SHA_CHROMIUM to its path",
+    )
+
+
+def render(page: str, *, timeout: float = 180) -> bytes:
+    """The PDF of an HTML text, whose ``@page`` rule sets the paper. Raises `ProgramUnavailable` or `ProgramFailed`."""
+    program = browser()
+    sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
+    with tempfile.TemporaryDirectory(prefix="k8sha-pdf-", ignore_cleanup_errors=True) as folder:
+        source, target = Path(folder, "page.html"), Path(folder, "page.pdf")
+        source.write_text(_PREAMBLE + page, "utf-8")
+        files = [f"--user-data-dir={folder}/profile", f"--print-to-pdf={target}", source.as_uri()]
+        completed = _process.run(
+            [program, *_FLAGS, *sandbox, *files], timeout=timeout, whole=True, die_with_parent=True
+        )
+        document = target.read_bytes() if target.exists() else b""
+    if not document.rstrip().endswith(b"%%EOF"):
+        raise ProgramFailed(
+            f"{program} wrote no PDF: {completed.stderr.strip()[-500:] or 'it gave no reason'}",
+            remedy="a browser from a snap cannot read /tmp: set TMPDIR to a folder in your home",
+        )
+    return document
+
+
+def write(page: str, path: Path) -> Path:
+    """Writes the PDF of an HTML text atomically. Raises `EnvironmentFailure`."""
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        _files.write(path, render(page), mode=0o644)
+    except OSError as error:
+        raise EnvironmentFailure(f"the PDF cannot be written: {error.strerror}", value=str(path)) from error
+    return path
+
+
+def page_count(document: bytes) -> int:
+    """The number of pages of a PDF that `render` made."""
+    return len(re.findall(rb"/Type\s*/Page\b", document))
