@@ -21,7 +21,7 @@ from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.model import Finding, Verdict
 from pytest_k8sha.providers.kind.engine import Engine
-from pytest_k8sha.providers.kind.options import ZONE
+from pytest_k8sha.providers.kind.options import KindOptions
 from pytest_k8sha.settings import bundled
 from pytest_k8sha.suites.availability.rolling_update import STRATEGIC
 from pytest_k8sha.workloads.inventory import read
@@ -39,54 +39,32 @@ of the trials. It ends with that program."""
 
 KUBELET = {"kind": "KubeletConfiguration", "apiVersion": "kubelet.config.k8s.io/v1beta1", "nodeLeaseDurationSeconds": 8}
 """A kubelet renews its lease after a quarter of this; the default of 40 s makes a lost node one for 50 s."""
+CONTROLLER_MANAGER = {
+    "node-monitor-period": "1s",
+    # A kubelet waits for its lease's whole time until it tries a lost renewal again: two may be lost.
+    "node-monitor-grace-period": "20s",
+    # There is one of each. On a machine that is busy it would lose its lease, and end.
+    "leader-elect": "false",
+    # An autoscaler looks every 15 s by default, and takes a new pod for one that still starts for minutes.
+    "horizontal-pod-autoscaler-sync-period": "3s",
+    "horizontal-pod-autoscaler-cpu-initialization-period": "10s",
+    "horizontal-pod-autoscaler-initial-readiness-delay": "5s",
+}
 CONTROLLERS = {
     "kind": "ClusterConfiguration",
-    "apiVersion": "kubeadm.k8s.io/v1beta4",
-    "controllerManager": {
-        "extraArgs": [
-            {"name": "node-monitor-period", "value": "1s"},
-            # A kubelet waits for its lease's whole time until it tries a lost renewal again: two may be lost.
-            {"name": "node-monitor-grace-period", "value": "20s"},
-            # There is one of each. On a machine that is busy it would lose its lease, and end.
-            {"name": "leader-elect", "value": "false"},
-            # An autoscaler looks every 15 s by default, and takes a new pod for one that still starts for minutes.
-            {"name": "horizontal-pod-autoscaler-sync-period", "value": "3s"},
-            {"name": "horizontal-pod-autoscaler-cpu-initialization-period", "value": "10s"},
-            {"name": "horizontal-pod-autoscaler-initial-readiness-delay", "value": "5s"},
-        ]
-    },
-    "scheduler": {"extraArgs": [{"name": "leader-elect", "value": "false"}]},
+    "controllerManager": {"extraArgs": CONTROLLER_MANAGER},
+    "scheduler": {"extraArgs": {"leader-elect": "false"}},
 }
-FIRST = {
-    "kind": "InitConfiguration",
-    "apiVersion": "kubeadm.k8s.io/v1beta4",
-    "nodeRegistration": {"taints": []},
-    "timeouts": {"kubernetesAPICall": "4m0s"},  # as in the provider's own configuration, which this one replaces
-}
+"""Without an apiVersion: kind writes kubeadm's v1beta3 before Kubernetes 1.36 and v1beta4 from then on, and silently
+drops a patch for the other one."""
 
 
 def configuration(folder: Path, nodes: int = 3) -> Path:
     """A file for `kind`: the control plane takes pods too; zones by turns."""
-    made = [
-        {
-            "role": "worker" if index else "control-plane",
-            "labels": {ZONE: f"zone-{'ab'[index % 2]}"},
-            **({} if index else {"kubeadmConfigPatches": [json.dumps(FIRST)]}),
-        }
-        for index in range(nodes)
-    ]
+    config = json.loads(KindOptions(nodes=nodes, zones=2).configuration())
+    config.setdefault("kubeadmConfigPatches", []).extend([json.dumps(KUBELET), json.dumps(CONTROLLERS)])
     path = folder / "kind.json"
-    patches = [json.dumps(KUBELET), json.dumps(CONTROLLERS)]
-    path.write_text(
-        json.dumps(
-            {
-                "kind": "Cluster",
-                "apiVersion": "kind.x-k8s.io/v1alpha4",
-                "nodes": made,
-                "kubeadmConfigPatches": patches,
-            }
-        )
-    )
+    path.write_text(json.dumps(config))
     return path
 
 
@@ -99,6 +77,9 @@ def cluster_in(base: Path, images: Images) -> Iterator[Cluster]:
         return
     with kind_clusters.fleet(base, images.order("avl", config=configuration(base))) as fleet:
         favour(fleet["avl"], "kube-proxy")
+        pods = fleet["avl"].resource("v1", "Pod").list("kube-system")
+        flags = {flag for pod in pods for flag in pod["spec"]["containers"][0].get("command", [])}
+        assert {f"--{name}={value}" for name, value in CONTROLLER_MANAGER.items()} <= flags, "kind dropped the patch"
         yield fleet["avl"]
 
 
