@@ -1,57 +1,93 @@
-"""``k8sha bcp``: the files of business continuity."""
+"""``k8sha bcp`` and ``k8sha calendar``: the files of business continuity."""
 
 from __future__ import annotations
 
+from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha import _clock, _files
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.app import NOTHING_EVALUATED
+from pytest_k8sha.errors import EnvironmentFailure
 
 if TYPE_CHECKING:
-    from datetime import datetime
+    from collections.abc import Sequence
+    from datetime import date, datetime
+
+    from pytest_k8sha.continuity.calendar import Occurrence
+    from pytest_k8sha.continuity.files import Files
+    from pytest_k8sha.continuity.history import History
 
 
-@click.group("bcp")
-def bcp() -> None:
-    """Check the files of business continuity."""
-
-
-@bcp.command("check")
-@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
-@click.option(
+_paths = click.argument("paths", nargs=-1, metavar="[FILE]…", type=click.Path(path_type=Path))
+_today = click.option(
     "--on",
     "today",
     type=click.DateTime(["%Y-%m-%d"]),
     metavar="DATE",
     help="Judge the files as of this day, such as 2024-03-31 (default: today).",
 )
+_records = click.option(
+    "--records",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="A record, or a folder with records at any depth (default: k8sha-out). Repeatable.",
+)
+
+
+def _load(paths: Sequence[Path], records: Sequence[Path], today: datetime | None) -> tuple[Files, History, date]:
+    from pytest_k8sha.continuity import files, history, review
+
+    day, opened = (today or _clock.wall()).date(), files.load(paths or [Path()])
+    for problem in review.unread(opened):
+        console.note(f"note: {problem}")
+    return opened, history.load(records, day, opened.checks), day
+
+
+@click.group("bcp")
+def bcp() -> None:
+    """Check the files of business continuity; make the plan and the runbooks."""
+
+
+@bcp.command("check")
+@_paths
+@_today
+@_records
 @click.option("--fix", is_flag=True, help="Write the right figures into the `metrics` of the improvements.")
 @options.as_json
 @options.debug
 @click.pass_context
-def check(ctx: click.Context, paths: tuple[Path, ...], *, today: datetime | None, fix: bool, as_json: bool) -> None:
-    """Say what does not add up in business impact analyses, calendars of drills and improvements.
+def check(
+    ctx: click.Context,
+    paths: tuple[Path, ...],
+    *,
+    today: datetime | None,
+    records: tuple[Path, ...] = (),
+    fix: bool,
+    as_json: bool,
+) -> None:
+    """Say what does not add up in business impact analyses, calendars of drills, incidents and improvements.
 
-    The files are plain YAML or ConfigMaps. In a folder, every *.yaml and *.yml file with one of the three is read.
+    The files are plain YAML or ConfigMaps. In a folder, every *.yaml and *.yml file with one of the four is read
+    (default: the current folder). With --records, a completed improvement that no record proves is a finding.
 
     Exit code 2 when a file has mistakes, 1 when something does not add up, else 0.
     """
     from dataclasses import asdict
 
-    from pytest_k8sha import _clock
-    from pytest_k8sha.cli import console
     from pytest_k8sha.continuity import files, metrics, review
     from pytest_k8sha.reports.labels import plural
 
-    day = (today or _clock.wall()).date()
-    opened = files.load(paths)
+    opened, history, day = _load(paths, records, today)
     fixed = []
     if fix:
         fixed = [change for entry in opened.trackings for change in metrics.correct(entry.document, entry.content)]
-        opened = files.load(paths)
+        opened = files.load(paths or [Path()])
     findings, notes = review.contradictions(opened, day), review.unknown_recoveries(opened)
+    (findings if records else notes).extend(review.unproved(opened, history))
     if as_json:
         groups = {"findings": findings, "notes": notes, "fixed": fixed}
         console.dump({name: [asdict(problem) for problem in problems] for name, problems in groups.items()})
@@ -61,3 +97,142 @@ def check(ctx: click.Context, paths: tuple[Path, ...], *, today: datetime | None
         services, drills, entries = (plural(count, name) for name, count in opened.counts.items())
         console.say(f"{plural(len(findings), 'finding')} as of {day} in {services}, {drills} and {entries}")
     ctx.exit(1 if findings else 0)
+
+
+@bcp.command("update")
+@_paths
+@_records
+@options.debug
+def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
+    """Open an improvement for each finding of a drill, and close those whose drill or check has passed.
+
+    The last FILE is created when it is missing. Comments in the files stay.
+    """
+    from pytest_k8sha.continuity import files, follow_up, history
+
+    paths = paths or (Path(),)
+    checks = files.load([*paths[:-1], *filter(Path.exists, paths[-1:])]).checks
+    lines = follow_up.update(paths, history.load(records, _clock.wall().date(), checks))
+    console.say("\n".join(lines) or "no improvement is open")
+
+
+@bcp.command("render")
+@_paths
+@_today
+@_records
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    default="k8sha-out/bcp",
+    show_default=True,
+    help="The folder for the pages.",
+)
+@click.option("--pdf", is_flag=True, help="Also print all pages into plan.pdf; needs Chromium or Chrome.")
+@options.debug
+def render(paths: tuple[Path, ...], *, today: datetime | None, records: tuple[Path, ...], out: Path, pdf: bool) -> None:
+    """Write the continuity plan, a runbook for each service, and the page of incidents and improvements.
+
+    Each page is written as Markdown and as HTML, from the files and from what the drills measured.
+    """
+    from pytest_k8sha.reports.continuity import Binder
+
+    binder = Binder(*_load(paths, records, today))
+    documents = binder.documents(with_pdf=pdf)
+    for name, content in documents.items():
+        _write(out / name, content)
+    console.say(binder.headline)
+    for name in documents:
+        if not name.endswith(".md"):
+            console.say(str(out / name))
+    for path in sorted(out.iterdir()):
+        if path.name not in documents and path.name.startswith(("runbook-", "plan.")):
+            console.note(f"note: {path} was not written again, and may be out of date")
+
+
+@click.command("calendar")
+@_paths
+@_today
+@_records
+@click.option("--year", type=click.IntRange(1970, 9998), metavar="YEAR", help="The year to show (default: this one).")
+@click.option("--ics", type=click.Path(path_type=Path, dir_okay=False), help="Also write the drills as iCalendar.")
+@click.option(
+    "--notify",
+    multiple=True,
+    metavar="RECEIVER",
+    help="Send what is overdue to a URL, env:NAME or file:PATH, such as env:K8SHA_NOTIFY. Repeatable.",
+)
+@options.as_json
+@options.debug
+@click.pass_context
+def calendar(
+    ctx: click.Context,
+    paths: tuple[Path, ...],
+    *,
+    today: datetime | None,
+    records: tuple[Path, ...],
+    year: int | None,
+    ics: Path | None,
+    notify: tuple[str, ...],
+    as_json: bool,
+) -> None:
+    """Show the drills of the year from the schedule and the records: planned, due, overdue, done.
+
+    FILE is a schedule, a file of improvements, or their folder (default: the current folder).
+
+    Exit code 1 when a drill or an improvement is overdue, 5 when the year has no drill, else 0.
+    """
+    from pytest_k8sha.continuity.calendar import as_icalendar, occurrences
+    from pytest_k8sha.notifications import delivery, receivers
+
+    recipients = receivers.resolve(notify) if notify else []
+    opened, history, day = _load(paths, records, today)
+    entries = occurrences(opened.drills, history.drills, day, year)
+    drills = [entry.drill for entry in entries if entry.status == "overdue"]
+    late_drills = [_overdue(f"drill {drill.name}", drill.date, ", ".join(drill.participants)) for drill in drills]
+    late_improvements = [
+        _overdue(f"{entry.id} ({entry.title})", entry.estimated_completion, entry.assignee)
+        for entry in opened.improvements
+        if entry.overdue(day)
+    ]
+    overdue = late_drills + late_improvements
+    if ics and entries:
+        _write(ics, as_icalendar(entries))
+    if as_json:
+        console.dump({"as_of": day, "drills": [entry.as_dict() for entry in entries], "overdue": overdue})
+    else:
+        _show(entries, opened, day, year)
+        for line in late_improvements:
+            console.say(line)
+    if overdue:
+        title = f"k8sha: overdue drills: {len(late_drills)}, overdue improvements: {len(late_improvements)}"
+        for outcome in delivery.send(recipients, delivery.Notification("overdue", title, "\n".join(overdue))):
+            console.note(str(outcome))
+    ctx.exit(1 if overdue else 0 if entries else NOTHING_EVALUATED)
+
+
+def _overdue(subject: str, due: date | None, owner: str) -> str:
+    return f"{subject} was due on {due}{f': {owner}' if owner else ''}"
+
+
+def _show(entries: Sequence[Occurrence], opened: Files, day: date, year: int | None) -> None:
+    if not entries:
+        years = sorted({f"--year {drill.date.year}" for drill in opened.drills})
+        hint = f"try {' or '.join(years)}" if years else "no file has `annual_drills` (see `k8sha schema schedule`)"
+        console.say(f"{year or day.year} has no drill; {hint}")
+        return
+    rows = [(entry.drill.date, entry.drill.name, entry.drill.type, entry.status, entry.result) for entry in entries]
+    console.table(("date", "drill", "type", "status", "result"), rows)
+    counts = Counter(entry.status for entry in entries)
+    console.say(f"as of {day}: {', '.join(f'{count} {status}' for status, count in counts.items())}")
+    if counts["unscheduled"] and (counts["due"] or counts["overdue"]):
+        console.note("note: a run counts for the entry of the schedule that has its name as `name` or `drill_name`")
+    elif counts["overdue"] and not any(entry.runs for entry in entries):
+        console.note("note: no record of these drills was read; --records names the folder of the records")
+
+
+def _write(path: Path, content: str | bytes) -> None:
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        _files.write(path, content, mode=0o644)
+    except OSError as error:
+        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error

@@ -20,6 +20,7 @@ KINDS = {
     "bia": "a BIA file: services, what they promise, and how they recover",
     "schedule": "a calendar of drills",
     "improvements": "improvements that drills, incidents and reviews asked for",
+    "incidents": "incidents with their timelines",
     "exceptions": "accepted findings (`--exceptions`)",
     "mutant": "a mutant: a broken set-up that a check must fail on",
     "local": "the options of a cluster of the provider local",
@@ -53,6 +54,7 @@ def of(kind: str) -> dict[str, Any]:
         "bia": _bia,
         "schedule": _schedule,
         "improvements": _improvements,
+        "incidents": _incidents,
     }.get(kind, lambda: _provider(kind))()
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **model_schema, "description": KINDS[kind]}
 
@@ -143,6 +145,12 @@ def _improvements() -> dict[str, Any]:
     from pytest_k8sha.continuity.improvements import Tracking
 
     return Tracking.model_json_schema()
+
+
+def _incidents() -> dict[str, Any]:
+    from pytest_k8sha.continuity.incidents import Log
+
+    return Log.model_json_schema()
 
 
 def _bia() -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from contextlib import suppress
-from datetime import date
+from datetime import date, datetime, timedelta, timezone
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
@@ -22,6 +22,7 @@ from pydantic import (
 from pydantic_core import InitErrorDetails, PydanticCustomError
 
 from pytest_k8sha._plan_file import Part, Seconds, mistakes_of
+from pytest_k8sha.kube import units
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -41,6 +42,9 @@ SPELLINGS = {
 """Field → the other keys that it may have in a file."""
 
 NO_UNIT = "{0} has no unit; write it as {0}s, {0}m or {0}h"
+
+ASSUMED_UTC = timezone(timedelta(0), "UTC")
+"""The zone of a time that was written without an offset."""
 
 _DATE = re.compile(r"(\d{4})[-/.年](\d{1,2})[-/.月](\d{1,2})日?(?:[t ].*)?", re.ASCII)
 
@@ -145,6 +149,21 @@ def _date(value: Any) -> Any:
     raise ValueError(f"{value!r} is no date that begins with the year; write it as 2024-01-31")
 
 
+def _time(value: Any) -> datetime:
+    """Raises ValueError for a date without a time of day, and for the name of a zone other than UTC."""
+    if match := re.fullmatch(r"(\S+?)[t ]+(\d\d?)(:\d\d.*)", plain_text(str(value))):
+        with suppress(ValueError):
+            clock = f"{match[2]:0>2}{match[3]}".replace(" ", "").upper().replace("UTC", "Z")
+            time = datetime.fromisoformat(f"{_date(match[1])}T{clock}")
+            return time if time.tzinfo else time.replace(tzinfo=ASSUMED_UTC)
+    raise ValueError(f"{value!r} is no date with a time of day; write it as 2024-01-31 14:05+08:00")
+
+
+def duration_text(seconds: float) -> str:
+    """As a file would have it: ``15m``."""
+    return units.in_one_unit(round(seconds * units.SECOND)) if seconds else "0"
+
+
 def without_unit(value: Any) -> bool:
     """Whether a duration is a number that may be seconds, minutes or hours."""
     return isinstance(value, int | float) and value != 0
@@ -158,6 +177,11 @@ def _with_unit(value: Any) -> Any:
 
 Date = Annotated[date, BeforeValidator(_date), WithJsonSchema({"type": "string", "examples": ["2024-01-31"]})]
 """A day."""
+
+Time = Annotated[
+    datetime, BeforeValidator(_time), WithJsonSchema({"type": "string", "examples": ["2024-01-31 14:05Z"]})
+]
+"""A moment, with its zone."""
 
 Length = Annotated[Seconds, BeforeValidator(_with_unit)]
 """A duration with its unit, in seconds."""

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Generic, TypeVar
 
-from pytest_k8sha.continuity import bia, documents, improvements, schedule
+from pytest_k8sha.continuity import bia, documents, improvements, incidents, schedule
 from pytest_k8sha.errors import FileProblem, FileProblems
 from pytest_k8sha.kube import manifests
 
@@ -15,10 +15,12 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.continuity.documents import Document
+    from pytest_k8sha.continuity.improvements import Improvement, Tracking
+    from pytest_k8sha.continuity.incidents import Incident, Log
 
 Content = TypeVar("Content")
 
-KEYS = (*bia.KEYS, *schedule.KEYS, *improvements.KEYS)
+KEYS = (*bia.KEYS, *schedule.KEYS, *improvements.KEYS, *incidents.KEYS)
 
 _KEY = re.compile(rf"^\s*({'|'.join(KEYS)}):".encode(), re.MULTILINE)
 
@@ -37,15 +39,33 @@ class Files:
 
     impact_analyses: list[Opened[bia.Bia]] = field(default_factory=list)
     schedules: list[Opened[schedule.Schedule]] = field(default_factory=list)
-    trackings: list[Opened[improvements.Tracking]] = field(default_factory=list)
+    trackings: list[Opened[Tracking]] = field(default_factory=list)
+    logs: list[Opened[Log]] = field(default_factory=list)
+
+    @property
+    def drills(self) -> list[schedule.PlannedDrill]:
+        return [drill for opened in self.schedules for _, drill in opened.content.drills()]
+
+    @property
+    def improvements(self) -> list[Improvement]:
+        return [entry for opened in self.trackings for entry in opened.content.improvements]
+
+    @property
+    def incidents(self) -> list[Incident]:
+        return [entry for opened in self.logs for entry in opened.content.incidents]
+
+    @property
+    def checks(self) -> set[str]:
+        """The ids of the checks that close improvements."""
+        return {entry.verify_by.check for entry in self.improvements if entry.verify_by and entry.verify_by.check}
 
     @property
     def counts(self) -> dict[str, int]:
         """The number of services, drills and improvements."""
         return {
             "service": sum(len(opened.content.services) for opened in self.impact_analyses),
-            "drill": sum(len(quarter.drills) for opened in self.schedules for quarter in opened.content.annual_drills),
-            "improvement": sum(len(opened.content.improvements) for opened in self.trackings),
+            "drill": len(self.drills),
+            "improvement": len(self.improvements),
         }
 
     def add(self, document: Document) -> bool:
@@ -56,6 +76,8 @@ class Files:
             self.schedules.append(Opened(document, schedule.of(document)))
         elif not document.data.keys().isdisjoint(improvements.KEYS):
             self.trackings.append(Opened(document, improvements.of(document)))
+        elif not document.data.keys().isdisjoint(incidents.KEYS):
+            self.logs.append(Opened(document, incidents.of(document)))
         else:
             return False
         return True
@@ -66,9 +88,13 @@ def load(paths: Iterable[Path]) -> Files:
     file, and for a path that has none of these files."""
     problems: list[FileProblem] = []
     files = Files()
+    loaded: set[Path] = set()
     for path in paths:
         recognised = False
         for file in manifests.files_of([path], problems):
+            if file.resolve() in loaded:  # named, and in a folder that is named
+                recognised = True
+                continue
             try:
                 contents = documents.read(file)
             except FileProblems as error:
@@ -80,7 +106,9 @@ def load(paths: Iterable[Path]) -> Files:
                 if file != path and not _listed(document):
                     continue
                 try:
-                    recognised |= files.add(document)
+                    if files.add(document):
+                        recognised = True
+                        loaded.add(file.resolve())
                 except FileProblems as error:
                     problems += error.problems
                     recognised = True
@@ -92,5 +120,9 @@ def load(paths: Iterable[Path]) -> Files:
 
 
 def _listed(document: Document) -> bool:
-    """Whether one of the keys has a list; the ``services`` of Docker Compose are a mapping."""
-    return any(isinstance(document.data.get(key), list) for key in KEYS)
+    """Whether one of the keys has a list; the ``services`` of Docker Compose are a mapping, and the ``incidents`` of
+    other tools have no timeline."""
+    keys = [key for key in KEYS if isinstance(document.data.get(key), list)]
+    if keys == list(incidents.KEYS):
+        return any(isinstance(entry, dict) and "timeline" in entry for entry in document.data[keys[0]])
+    return bool(keys)

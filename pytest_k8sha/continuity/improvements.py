@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
-from pytest_k8sha.continuity.entries import Date, Entry, Level, cycle, plain_text
+from pytest_k8sha._plan_file import Part
+from pytest_k8sha.continuity.entries import Date, Entry, Level, Time, cycle, plain_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from datetime import date
 
     from pytest_k8sha.continuity.documents import Document
 
@@ -29,12 +31,25 @@ def _hyphenated(value: Any) -> Any:
 Status = Literal["open", "planned", "in-progress", "blocked", "completed", "cancelled"]
 
 
+class Criteria(Part):
+    """The drill or check that closes an improvement by passing."""
+
+    drill: str = Field(default="", description="the name of a drill")
+    check: str = Field(default="", description="the id of a check")
+    clusters: list[str] = Field(default_factory=list, description="where it has to pass; a check needs at least one")
+    finding: str = Field(default="", description="the subject of a finding that the drill must not have")
+    objectives: dict[str, float] = Field(default_factory=dict, description="limits to meet, in seconds or percent")
+    steps: list[str] = Field(default_factory=list, description="the names of steps that the drill has to pass")
+    after: Time | None = Field(default=None, description="only later runs count (default: the end of created_at)")
+
+
 class Verification(Entry):
     """How it was shown that an improvement works."""
 
     method: str = Field(default="", description="the drill, check or test")
     result: str = Field(default="", description="passed or failed")
     notes: str = Field(default="", description="what was seen")
+    record_heads: list[str] = Field(default_factory=list, description="of the records that prove it; k8sha writes them")
 
     @property
     def passed(self) -> bool:
@@ -59,6 +74,18 @@ class Improvement(Entry):
     progress: float | None = Field(default=None, ge=0, le=100, description="in percent")
     dependencies: list[str] = Field(default_factory=list, description="ids of improvements that it waits for")
     verification: Verification | None = Field(default=None, description="how it was verified")
+    verify_by: Criteria | None = Field(default=None, description="the drill or check that closes it")
+
+    @property
+    def record_heads(self) -> list[str]:
+        return self.verification.record_heads if self.verification else []
+
+    def overdue(self, today: date) -> bool:
+        return not self.finished and self.estimated_completion is not None and self.estimated_completion < today
+
+    def comes_from(self, incident: str) -> bool:
+        """Whether its source has the id."""
+        return re.search(rf"(?<![\w-]){re.escape(incident)}(?![\w-])", self.source, re.ASCII) is not None
 
     @property
     def finished(self) -> bool:
@@ -82,5 +109,12 @@ def _mistakes(tracking: Tracking) -> Iterator[tuple[tuple[Any, ...], str]]:
     for index, id_ in enumerate(ids):
         if ids.index(id_) != index:
             yield ("improvements", index, "id"), f"two improvements have the id {id_!r}"
+        criteria, field = tracking.improvements[index].verify_by, ("improvements", index, "verify_by")
+        if criteria and bool(criteria.drill) == bool(criteria.check):
+            yield field, "needs either `drill` or `check`"
+        elif criteria and criteria.check and not criteria.clusters:
+            yield field, f"needs the `clusters` on which {criteria.check} has to pass, such as [prod]"
+        elif criteria and criteria.check and (criteria.finding or criteria.objectives or criteria.steps):
+            yield field, "`finding`, `objectives` and `steps` apply to a drill, not to a check"
     if circle := cycle({improvement.id: improvement.dependencies for improvement in tracking.improvements}):
         yield ("improvements",), f"these wait for each other in a circle: {' → '.join([*circle, circle[0]])}"

@@ -6,10 +6,12 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._plan_file import duration
+from pytest_k8sha.continuity import proof
 from pytest_k8sha.continuity.bia import Service
+from pytest_k8sha.continuity.entries import duration_text
+from pytest_k8sha.continuity.files import KEYS
 from pytest_k8sha.continuity.improvements import PASSED
 from pytest_k8sha.continuity.metrics import outdated
-from pytest_k8sha.kube import units
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -17,7 +19,9 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.continuity.bia import Bia
     from pytest_k8sha.continuity.files import Files
+    from pytest_k8sha.continuity.history import History
     from pytest_k8sha.continuity.improvements import Improvement, Tracking
+    from pytest_k8sha.continuity.incidents import Log
     from pytest_k8sha.continuity.schedule import Schedule
     from pytest_k8sha.errors import FileProblem
 
@@ -42,7 +46,31 @@ def contradictions(files: Files, today: date) -> list[FileProblem]:
     for tracking in files.trackings:
         rules = [_improvements(tracking.content, improvements, today), _metrics(tracking.content)]
         problems += [tracking.document.problem(*problem) for rule in rules for problem in rule]
+    for log in files.logs:
+        problems += [log.document.problem(*problem) for problem in _incidents(log.content, services, files)]
     return problems
+
+
+def unproved(files: Files, history: History) -> list[FileProblem]:
+    """The improvements that claim a verification which the records do not confirm, and are no contradiction yet."""
+    return [
+        opened.document.problem(("improvements", index, "verification"), f"{entry.id} is completed, and {doubt}")
+        for opened in files.trackings
+        for index, entry in enumerate(opened.content.improvements)
+        if entry.status == "completed" and entry.verification and entry.verification.passed
+        if (entry.record_heads or not entry.verify_by) and (doubt := proof.doubt(entry, history))
+    ]
+
+
+def unread(files: Files) -> list[FileProblem]:
+    """The lists that are not read, since their document is a file of another kind."""
+    documents = [opened.document for opened in files.impact_analyses]
+    documents += [opened.document for opened in files.schedules] + [opened.document for opened in files.trackings]
+    return [
+        document.problem((key,), "is not read here; move it into a file or a YAML document of its own")
+        for document in documents
+        for key in [key for key in KEYS if key in document.data][1:]
+    ]
 
 
 def unknown_recoveries(files: Files) -> list[FileProblem]:
@@ -65,8 +93,8 @@ def _objectives(bia: Bia) -> Problems:
                 promised, needed = getattr(service, objective), getattr(dependency, objective, None)
                 if needed is not None and needed > promised:
                     message = (
-                        f"{service.name} promises an {objective.upper()} of {_text(promised)} and depends on {name}, "
-                        f"which promises {_text(needed)}"
+                        f"{service.name} promises an {objective.upper()} of {duration_text(promised)} "
+                        f"and depends on {name}, which promises {duration_text(needed)}"
                     )
                     yield ("services", position, objective), message
             if isinstance(dependency, Service) and 0 < service.priority < dependency.priority:
@@ -82,7 +110,7 @@ def _scenarios(bia: Bia) -> Problems:
             late = [entry for entry in bia.services if estimate is not None and getattr(entry, objective) < estimate]
             if late:
                 promises = f"the {objective.upper()} of {_promises(late, objective)}"
-                message = f"{scenario.scenario}: {_text(estimate)} by estimate is more than {promises}"
+                message = f"{scenario.scenario}: {duration_text(estimate)} by estimate is more than {promises}"
                 yield ("recovery_strategies", index, field), message
 
 
@@ -101,7 +129,7 @@ def _backups(bia: Bia) -> Problems:
         ]
         if strict := [service for service in dependents if service.rpo < interval]:
             message = (
-                f"backups of {resource.name} are {_text(interval)} apart, more than the RPO of "
+                f"backups of {resource.name} are {duration_text(interval)} apart, more than the RPO of "
                 f"{_promises(strict, 'rpo')}; replicas do not bring back deleted data"
             )
             yield ("critical_resources", index, "ha_config", "backup_frequency"), message
@@ -160,8 +188,11 @@ def _progress(entry: Improvement, today: date) -> Problems:
             result = entry.verification.result or "missing"
             message = f"is completed, and the result of its verification is {result!r}; allowed: {', '.join(PASSED)}"
             yield ("verification", "result"), message
+        elif entry.verify_by and not entry.record_heads:
+            name = entry.verify_by.drill or entry.verify_by.check
+            yield ("status",), f"is completed without a record: `k8sha bcp update` adds it when {name} has passed"
     elif entry.status != "cancelled":
-        if entry.estimated_completion and entry.estimated_completion < today:
+        if entry.overdue(today):
             yield ("estimated_completion",), f"was due on {entry.estimated_completion} and is {entry.status}"
         elif entry.status in {"open", "planned"} and entry.estimated_start and entry.estimated_start < today:
             yield ("estimated_start",), f"was to begin on {entry.estimated_start} and is {entry.status}"
@@ -188,18 +219,30 @@ def _waiting(entry: Improvement, improvements: Mapping[str, Improvement]) -> Pro
             yield field, f"is due on {due} and waits for {name}, which is planned for {end}"
 
 
+def _incidents(log: Log, services: list[Service], files: Files) -> Problems:
+    for index, incident in enumerate(log.incidents):
+        for position, name in enumerate(incident.services):
+            if services and all(service.name != name for service in services):
+                yield ("incidents", index, "services", position), f"no BIA file has a service {name!r}"
+        if not incident.time_of("recovered") or any(entry.comes_from(incident.id) for entry in files.improvements):
+            continue
+        outage, field = incident.time_to("recover") or 0, ("incidents", index, "id")
+        ending = "and no improvement names it as its source"
+        if late := [service for service in services if service.name in incident.services and service.rto < outage]:
+            promises = f"the RTO of {_promises(late, 'rto')}"
+            yield field, f"{incident.id} lasted {duration_text(outage)}, more than {promises}, {ending}"
+        elif incident.severity in {"P1", "P2"}:
+            yield field, f"{incident.id} is {incident.severity}, {ending}"
+
+
 def _metrics(tracking: Tracking) -> Problems:
     for field, value, figure in outdated(tracking):
         yield field, f"is {value}, and the improvements give {figure}; `k8sha bcp check --fix` writes that"
 
 
 def _promises(services: list[Service], objective: str) -> str:
-    return _listed([f"{service.name} ({_text(getattr(service, objective))})" for service in services])
+    return _listed([f"{service.name} ({duration_text(getattr(service, objective))})" for service in services])
 
 
 def _listed(names: list[str]) -> str:
     return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
-
-
-def _text(seconds: float) -> str:
-    return units.in_one_unit(round(seconds * units.SECOND)) if seconds else "0"

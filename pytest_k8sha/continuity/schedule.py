@@ -28,6 +28,7 @@ class PlannedDrill(Entry):
     participants: list[str] = Field(default_factory=list, description="teams and people")
     objectives: list[str] = Field(default_factory=list, description="what it is to show")
     services: list[str] = Field(default_factory=list, description="the services of the BIA file that it covers")
+    drill_name: str = Field(default="", description="the `name` in its drill file, where that is another one")
 
     def covers(self, service: str, names: Iterable[str] = ()) -> bool:
         """Whether the drill lists the service, or its name or an objective mentions it. A mention of another one of the

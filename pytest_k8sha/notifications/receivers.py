@@ -53,7 +53,9 @@ class Receiver:
 def resolve(references: Iterable[str] = ()) -> list[Receiver]:
     """The receivers of URLs, ``env:NAME`` and ``file:PATH``; without any, those of ``K8SHA_NOTIFY``. Sends nothing.
     Raises `UsageError`."""
-    sources = list(references) or os.environ.get(VARIABLE, "").split()
+    default = os.environ.get(VARIABLE, "").split()
+    expanded = (default if default and reference == f"env:{VARIABLE}" else [reference] for reference in references)
+    sources = [source for group in expanded for source in group] or default
     return list(
         dict.fromkeys(
             _parse(url, source if url != source else f"receiver {number}")

@@ -1,0 +1,91 @@
+"""The records that a team has kept: its drills, and the results of checks."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.errors import UsageError
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.safety import hash_chain
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+    from datetime import date
+
+DEFAULT = Path("k8sha-out")
+
+
+@dataclass(frozen=True)
+class History:
+    """Some records."""
+
+    records: Sequence[hash_chain.RecordFile] = field(default_factory=list)
+
+    @cached_property
+    def drills(self) -> list[drill_record.DrillResult]:
+        """Oldest first."""
+        return drill_record.results(self.records)
+
+    def at_heads(self, heads: Collection[str]) -> History:
+        """The records as they were when they had these heads."""
+        return History(
+            [
+                replace(record, lines=record.lines[:length])
+                for record in self.records
+                for length, line in enumerate(record.lines, 1)
+                if line["hash"] in heads
+            ]
+        )
+
+
+def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> History:
+    """The records up to a day that have a drill or one of the checks, in files and anywhere below folders; without
+    paths, below ``k8sha-out``. Raises `UsageError`."""
+    markers = [b'"kind":"drill.', *(f'"check":{json.dumps(check)}'.encode() for check in checks)]
+    files: set[Path] = set()
+    for path in paths or filter(Path.is_dir, [DEFAULT]):
+        if path.is_dir():
+            files.update(file for file in path.rglob("record*.jsonl") if _mentions(file, markers))
+        else:
+            files.update(hash_chain.files(path))
+    records = map(hash_chain.read, sorted(files))
+    return History([record for record in records if record.lines and record.lines[0]["time"][:10] <= str(today)])
+
+
+def _mentions(path: Path, markers: Sequence[bytes]) -> bool:
+    """Spares parsing a year of nightly records."""
+    try:
+        content = path.read_bytes()
+    except OSError as error:
+        raise UsageError(f"the record cannot be read: {error.strerror}", value=str(path)) from error
+    return any(marker in content for marker in markers)
+
+
+def carried_out(drill: drill_record.DrillResult) -> bool:
+    """Whether an unchanged record shows that the drill reached its end, or failed."""
+    ended = drill.end.status == "completed" and drill.verdict is not Verdict.NOT_EVALUATED
+    return drill.intact and (ended or drill.verdict is Verdict.FAILED)
+
+
+def outcome(drill: drill_record.DrillResult) -> str:
+    """Such as ``passed on 2026-03-10`` or ``inconclusive (aborted) on 2026-03-10``."""
+    status = drill.end.status if drill.intact else "its record was changed"
+    return f"{drill.verdict}{'' if status == 'completed' else f' ({status})'} on {drill.started.date()}"
+
+
+def against(objective: drill_record.Objective | None, limit: float) -> Verdict:
+    """A drill's measurement judged by a limit that may differ from the drill's own."""
+    if objective is None:
+        return Verdict.NOT_EVALUATED
+    if limit == objective.limit or objective.verdict not in {Verdict.PASSED, Verdict.FAILED}:
+        return objective.verdict
+    if (measured := objective.measured) is None:
+        return Verdict.INCONCLUSIVE
+    upper = objective.relation.startswith("<")
+    within = [end <= limit if upper else end >= limit for end in (measured.lo, measured.hi)]
+    return Verdict.PASSED if all(within) else Verdict.INCONCLUSIVE if any(within) else Verdict.FAILED

@@ -1,0 +1,104 @@
+"""What the drills have shown of a service, judged by the objectives that its BIA has today."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.continuity.history import against, carried_out
+from pytest_k8sha.model import Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from datetime import date
+
+    from pytest_k8sha.continuity.bia import Bia, Service
+    from pytest_k8sha.continuity.drill_record import DrillResult, Objective, Step
+    from pytest_k8sha.continuity.files import Files
+
+VALIDITY = timedelta(days=365)
+"""An older measurement says nothing about today."""
+
+_WORST_FIRST = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.PASSED, Verdict.NOT_EVALUATED)
+
+
+@dataclass(frozen=True)
+class Readiness:
+    """A service with the runs of its drills, oldest first."""
+
+    service: Service
+    bia: Bia
+    runs: Sequence[DrillResult]
+    today: date
+
+    @property
+    def dependencies(self) -> list[str]:
+        """Those that the service lists, and the resources that list the service."""
+        resources = [entry.name for entry in self.bia.critical_resources if self.service.name in entry.services]
+        return list(dict.fromkeys([*self.service.dependencies, *resources]))
+
+    @cached_property
+    def latest(self) -> list[DrillResult]:
+        """The newest run of each drill on each set of clusters. A changed record is not skipped: it may have failed."""
+        runs = [run for run in self.runs if carried_out(run) or not run.intact]
+        return list({(run.plan.name, frozenset(run.plan.clusters)): run for run in runs}.values())
+
+    @property
+    def current(self) -> list[DrillResult]:
+        return [run for run in self.latest if self.today - run.started.date() <= VALIDITY]
+
+    def judged(self, run: DrillResult, name: str) -> Verdict:
+        """A run's ``rto`` or ``rpo`` against the BIA. One that the run set out to measure and did not is open."""
+        verdict = against(run.objectives.get(name), getattr(self.service, name))
+        unmeasured = name in run.objectives and verdict is Verdict.NOT_EVALUATED
+        return Verdict.INCONCLUSIVE if unmeasured or not run.intact else verdict
+
+    def worst(self, name: str) -> tuple[Verdict, Objective | None]:
+        """The worst current measurement of ``rto`` or ``rpo``."""
+        results = [(self.judged(run, name), run.objectives[name]) for run in self.current if name in run.objectives]
+        results.sort(key=lambda result: (_WORST_FIRST.index(result[0]), -(result[1].hi or result[1].lo or 0)))
+        return results[0] if results else (Verdict.NOT_EVALUATED, None)
+
+    @property
+    def verdict(self) -> Verdict:
+        """Passed when both objectives were met and every current drill has passed."""
+        objectives = {self.worst(name)[0] for name in ("rto", "rpo")}
+        verdicts = objectives | {run.verdict for run in self.current}
+        if Verdict.FAILED in verdicts:
+            return Verdict.FAILED
+        if objectives == {Verdict.NOT_EVALUATED}:
+            return Verdict.NOT_EVALUATED
+        return Verdict.PASSED if verdicts == {Verdict.PASSED} else Verdict.INCONCLUSIVE
+
+
+def of(files: Files, runs: Sequence[DrillResult], today: date) -> list[Readiness]:
+    """Each service in the order of recovery: by priority and RTO, after the services that it depends on."""
+    entries = [
+        Readiness(service, opened.content, [run for run in runs if run.plan.service == service.name], today)
+        for opened in files.impact_analyses
+        for service in opened.content.services
+    ]
+    entries.sort(key=lambda entry: (entry.service.priority or float("inf"), entry.service.rto))
+    ordered: dict[int, Readiness] = {}
+
+    def visit(entry: Readiness) -> None:
+        if id(entry) not in ordered:
+            for other in entries:
+                if other.bia is entry.bia and other.service.name in entry.service.dependencies:
+                    visit(other)
+            ordered[id(entry)] = entry
+
+    for entry in entries:
+        visit(entry)
+    return list(ordered.values())
+
+
+def recovery_steps(run: DrillResult) -> list[Step]:
+    """The steps after the first fault. A runbook must not tell its reader to inject the fault."""
+    steps = [step for step in run.steps.values() if step.phase == "steps" and step.kind != "parallel"]
+    faults = {event.step for event in run.events if event.kind == "fault"}
+    faults |= {step.id for step in steps if step.kind == "experiment"}
+    first = next((index for index, step in enumerate(steps) if step.id in faults), 0)
+    return [step for step in steps[first:] if step.id not in faults]

@@ -1,0 +1,165 @@
+"""The continuity plan, the runbooks, and the page of incidents and improvements.
+
+The templates write Markdown, in which every value is escaped. HTML is made from that Markdown, and PDF from the HTML.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from pathlib import Path
+from statistics import fmean
+from string import Template
+from typing import TYPE_CHECKING, Any
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markdown_it import MarkdownIt
+
+from pytest_k8sha.continuity import calendar, proof, readiness, review
+from pytest_k8sha.continuity.entries import duration_text
+from pytest_k8sha.continuity.history import outcome
+from pytest_k8sha.continuity.incidents import SPANS
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.reports import labels, pdf
+from pytest_k8sha.safety.json_values import plain
+from pytest_k8sha.safety.redact import Redactor
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from datetime import date
+
+    from pytest_k8sha.continuity.drill_record import Objective
+    from pytest_k8sha.continuity.files import Files
+    from pytest_k8sha.continuity.history import History
+    from pytest_k8sha.continuity.improvements import Improvement
+    from pytest_k8sha.continuity.incidents import Incident
+
+TEMPLATES = Path(__file__).parent / "templates" / "continuity"
+
+_PRIORITIES = ("critical", "high", "medium", "low", None)
+_MARKUP = re.compile(r"[\\`*_\[\]<>|&~#$]|^[-+=]")
+
+
+class Binder:
+    """The pages of a team's files and records as of a day."""
+
+    def __init__(self, files: Files, history: History, today: date) -> None:
+        self.files, self.history, self.today = files, history, today
+        self.services = readiness.of(files, history.drills, today)
+        self.improvements = sorted(
+            files.improvements,
+            key=lambda entry: (entry.finished, not entry.overdue(today), _PRIORITIES.index(entry.priority)),
+        )
+        self.runbooks: dict[str, readiness.Readiness] = {}
+        for entry in self.services:
+            stem = "runbook-" + re.sub(r"\W+", "-", entry.service.name.casefold()).strip("-")[:50]
+            while stem in self.runbooks:
+                stem += "-2"
+            self.runbooks[stem] = entry
+        self._templates = self._environment()
+
+    @property
+    def headline(self) -> str:
+        """Whether the objectives were met, and how much is left to fix."""
+        counts = Counter(entry.verdict for entry in self.services)
+        rest = {Verdict.FAILED: "failed", Verdict.INCONCLUSIVE: "partly shown", Verdict.NOT_EVALUATED: "not measured"}
+        parts = [
+            f"{counts[Verdict.PASSED]} of {labels.plural(len(self.services), 'service')} met RTO and RPO in drills"
+        ]
+        parts += [f"{counts[verdict]} {label}" for verdict, label in rest.items() if counts[verdict]]
+        unfinished = [entry for entry in self.improvements if not entry.finished]
+        overdue = sum(entry.overdue(self.today) for entry in unfinished)
+        services = ", ".join(parts) if self.services else "No BIA file was read"
+        return f"{services}. {labels.plural(len(unfinished), 'open improvement')}, {overdue} overdue."
+
+    def documents(self, *, with_pdf: bool = False) -> dict[str, str | bytes]:
+        """The content of each file by its name. Raises `EnvironmentFailure` when the PDF cannot be made."""
+        documents: dict[str, str | bytes] = {f"{stem}.md": text for stem, text in self._pages(".md").items()}
+        documents |= {f"{stem}.html": self._html([text]) for stem, text in self._pages(".html").items()}
+        if with_pdf:
+            documents["plan.pdf"] = pdf.render(self._html(self._pages("").values()))
+        return documents
+
+    def open_improvements(self, service: readiness.Readiness | None = None) -> list[Improvement]:
+        """All, or those from the drills and incidents of a service."""
+        unfinished = [entry for entry in self.improvements if not entry.finished]
+        if service is None:
+            return unfinished
+        return [
+            entry
+            for entry in unfinished
+            if any(proof.concerns(run, entry) for run in service.runs)
+            or any(entry.comes_from(incident.id) for incident in self.incidents(service))
+        ]
+
+    def incidents(self, service: readiness.Readiness | None = None) -> list[Incident]:
+        """All, or those of a service; newest first."""
+        incidents = [entry for entry in self.files.incidents if not service or service.service.name in entry.services]
+        return sorted(incidents, key=lambda entry: entry.timeline[0].time, reverse=True)
+
+    def _pages(self, suffix: str) -> dict[str, str]:
+        """Markdown by file name. ``suffix`` is that of the links; without one there are no links."""
+
+        def page(template: str, **context: Any) -> str:
+            text = self._templates.get_template(f"{template}.md.j2").render(suffix=suffix, **context)
+            return re.sub(r"\n{3,}", "\n\n", text).strip() + "\n"
+
+        runbooks = {stem: page("runbook", entry=entry) for stem, entry in self.runbooks.items()}
+        return {"plan": page("plan"), **runbooks, "improvements": page("improvements")}
+
+    def _html(self, pages: Iterable[str]) -> str:
+        markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
+        body = "".join(f"<article>\n{markdown.render(page)}</article>\n" for page in pages)
+        for verdict in (Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUSIVE):
+            body = body.replace(f"<td>{labels.badge(verdict)}", f'<td class="{verdict}">{labels.badge(verdict)}')
+        body = re.sub(r"<td>([\w-]{1,14})</td>", r'<td class="short">\1</td>', body, flags=re.ASCII)
+        title = body.partition("<h1>")[2].partition("</h1>")[0]
+        return Template((TEMPLATES / "page.html").read_text("utf-8")).substitute(title=title, body=body)
+
+    def _environment(self) -> Environment:
+        redactor = Redactor()
+        environment = Environment(  # noqa: S701 - `finalize` escapes for Markdown
+            loader=FileSystemLoader(TEMPLATES),
+            undefined=StrictUndefined,
+            trim_blocks=True,
+            lstrip_blocks=True,
+            finalize=lambda value: _MARKUP.sub(r"\\\g<0>", " ".join(redactor.text(_text(value)).split())),
+        )
+        environment.filters.update(
+            badge=labels.badge,
+            limit=lambda seconds: "not given" if seconds is None else duration_text(seconds),
+            seconds=lambda seconds: "" if seconds is None else labels.seconds(seconds),
+            measured=_measured,
+            mean_time=_mean_time,
+            outcome=outcome,
+            recovery_steps=readiness.recovery_steps,
+            redacted=lambda data: redactor.redact(plain(data)),
+            doubt=lambda improvement: proof.doubt(improvement, self.history),
+        )
+        environment.globals.update(
+            binder=self,
+            today=self.today,
+            spans=SPANS,
+            occurrences=calendar.occurrences(self.files.drills, self.history.drills, self.today),
+            gaps=[*review.contradictions(self.files, self.today), *review.unknown_recoveries(self.files)],
+        )
+        return environment
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, dict):
+        return ", ".join(f"{key}: {_text(member)}" for key, member in value.items())
+    if isinstance(value, list | tuple):
+        return ", ".join(map(_text, value))
+    return "" if value is None else str(value)
+
+
+def _measured(objective: Objective | None) -> str:
+    return f"{objective.measured} {objective.unit}" if objective and objective.measured else "not measured"
+
+
+def _mean_time(incidents: list[Incident], span: str) -> str:
+    """An incident without the time is left out, and the text says so."""
+    times = [seconds for incident in incidents if (seconds := incident.time_to(span)) is not None]
+    share = f" ({len(times)} of {len(incidents)})" if len(times) < len(incidents) else ""
+    return f"{labels.seconds(fmean(times))}{share}" if times else "unknown"
