@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import queue
 import threading
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha import _clock
@@ -21,6 +22,15 @@ T = TypeVar("T")
 
 LONGEST = 2000
 """Characters of a value that a condition compares, such as a log."""
+
+LISTENER: ContextVar[Callable[[str, _clock.Deadline], None] | None] = ContextVar("wait_listener", default=None)
+"""Gets the condition and the deadline of a wait of its thread, after each attempt that failed."""
+
+
+def report_wait(condition: str, deadline: _clock.Deadline) -> None:
+    """Tells the `LISTENER` that a wait goes on."""
+    if condition and (listener := LISTENER.get()):
+        listener(condition, deadline)
 
 
 def eventually(
@@ -67,6 +77,7 @@ def eventually(
     retrying = tenacity.Retrying(
         stop=lambda _: deadline.passed,
         wait=pause,
+        before_sleep=lambda _: report_wait(what, deadline),
         sleep=_clock.pause,
         retry=tenacity.retry_if_exception(not_yet) | tenacity.retry_if_result(lambda value: not accept(value)),
         retry_error_callback=give_up,

@@ -274,7 +274,11 @@ class Experiment:
     def _until(self, look: Callable[[], Observation], seconds: float, condition: str) -> Observation:
         try:
             return eventually(
-                look, what=condition, timeout=seconds, accept=_holds, describe=lambda observation: observation.seen
+                look,
+                what=f"{condition} ({self.order.title})",
+                timeout=seconds,
+                accept=_holds,
+                describe=lambda observation: observation.seen,
             )
         except WaitTimeout as error:
             raise Inconclusive(

@@ -74,6 +74,12 @@ class Selection:
 @click.option("--check", multiple=True, metavar="ID[,ID]", help="A check, such as TEN-ACC-004. Repeatable.")
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to leave out. Repeatable.")
 @click.option(
+    "--namespace",
+    multiple=True,
+    metavar="NAME[,NAME]",
+    help="Judge the workloads of this namespace (default: all but the system's). Repeatable.",
+)
+@click.option(
     "--impact",
     type=click.Choice(IMPACTS),
     help="The highest impact that a check may have; checks above it are not evaluated.",
@@ -119,6 +125,7 @@ def run(
     suite: tuple[str, ...],
     check: tuple[str, ...],
     skip: tuple[str, ...],
+    namespace: tuple[str, ...],
     impact: str | None,
     out: Path,
     compare: Path | None,
@@ -165,6 +172,7 @@ def run(
         *_pytest(folder, chosen),
         *[f"--k8sha-cluster={text}" for text in cluster],
         *([] if cluster else [f"--k8sha-fleet={fleet or options.demo_fleet()}"]),
+        *[f"--k8sha-namespace={name}" for name in _split(namespace)],
         *([f"--k8sha-impact={impact}"] if impact else []),
         f"--k8sha-out={folder}",
         *[f"--k8sha-compare={file}" for file in earlier],

@@ -158,6 +158,7 @@ SUITES = {"availability": AVAILABILITY, "tenancy": TENANCY}
 NEED_A_CLUSTER = {
     "AVL-CRT-002": "certificates",
     "AVL-IMG-001": "pods",
+    "AVL-RUN-001": "pods",
     "AVL-PDB-003": "the API server's answer",
     "AVL-PLC-001": "pods and nodes",
     "AVL-PLC-002": "pods and nodes",

@@ -13,6 +13,7 @@ from pytest_k8sha.errors import K8shaError
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.test_namespaces import TestNamespaces
 from pytest_k8sha.plugin.verdicts import Verdicts
+from pytest_k8sha.plugin.waits import Waits
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.results import Results
@@ -39,6 +40,7 @@ def register(session: Session) -> None:
     results = Results(session)
     manager.register(results, "k8sha-results")
     manager.register(Terminal(session, results), "k8sha-terminal")
+    manager.register(Waits(session), "k8sha-waits")
     manager.register(End(session, results), "k8sha-end")
     if manager.hasplugin("xdist"):
         from pytest_k8sha.plugin.xdist import Controller, use_worksteal

@@ -8,7 +8,7 @@ import os
 import sys
 import tempfile
 import threading
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count, pairwise
 from pathlib import Path
@@ -20,6 +20,7 @@ from pytest_k8sha.errors import Inconclusive, StartFailed, UsageError, WaitTimeo
 from pytest_k8sha.probes.objective import FASTEST, Objective
 from pytest_k8sha.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
 from pytest_k8sha.probes.sample import Outcome, SampleFile
+from pytest_k8sha.probes.steady_errors import MIN_REQUESTS, WINDOW
 from pytest_k8sha.probes.target import Target
 from pytest_k8sha.probes.windows import blind
 
@@ -40,6 +41,8 @@ CALM = 5.0
 """The most seconds without a failure after which a service is taken to be up for good."""
 SETTLE = 30.0
 """Seconds for the target's first success: where a Service or its pods are new, busy nodes learn of them late."""
+BASELINE = 12.0
+"""The most seconds for the requests before a fault."""
 
 
 def calm(failures: Sequence[float]) -> float:
@@ -106,6 +109,7 @@ class Probe:
         self._program: _process.Program | None = None
         self._pipe = -1
         self._halted = False
+        self._has_baseline = False
         self._broken = ""
         self._reading = threading.Lock()
 
@@ -168,7 +172,23 @@ class Probe:
             self.began,
             relayed=target.relayed,
             unseen=target.unseen,
+            has_baseline=self._has_baseline,
         )
+
+    def await_baseline(self, timeout: float = BASELINE) -> None:
+        """Measures the service before the first fault, so that errors which it has anyway are not blamed on the fault:
+        for 30 requests, and after an error until 100 in a row have succeeded; for ``timeout`` seconds at most."""
+        self._has_baseline = True
+
+        def error_free() -> bool:
+            samples = sorted(self.samples(), key=lambda sample: sample.k)
+            # A request that is still under way may fail yet.
+            completed = [s for index, s in enumerate(samples) if s.k == samples[0].k + index]
+            sent = [sample for sample in completed if sample.outcome is not Outcome.MISSED]
+            return len(sent) >= MIN_REQUESTS and all(sample.ok for sample in sent[-WINDOW:])
+
+        with suppress(WaitTimeout):
+            eventually(error_free, what=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
 
     def await_recovery(self, timeout: float = 60.0) -> None:
         """Waits until the service has been up for good again since the last fault, so that its recovery can be judged:
@@ -178,6 +198,9 @@ class Probe:
         """
         condition = f"{self.target.name} has answered {STEADY_COUNT} times in a row over {STEADY_SECONDS:g} s or more"
         since = self.faults[-1].end if self.faults else None
+        errors = self.outage().steady_errors if self._has_baseline else None
+        if errors and errors.explain(self.outage().counted.samples):
+            timeout = min(timeout, CALM + self.timeout)  # these errors will not end
 
         def steady() -> tuple[list[Sample], float]:
             samples = self.samples()

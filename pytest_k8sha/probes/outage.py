@@ -13,6 +13,7 @@ from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.probes.objective import Objective
 from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.probes.steady_errors import SteadyErrors
 from pytest_k8sha.probes.windows import blind, course, quantile
 
 if TYPE_CHECKING:
@@ -85,6 +86,15 @@ class Outage:
     """Somebody else asked for the probe: how much of a latency is the way to him is not known."""
     unseen: str = ""
     """What may fail for users while every sample succeeds (`pytest_k8sha.probes.target.Target.unseen`)."""
+    has_baseline: bool = False
+    """The time before the first fault was measured: a clause does not fail by errors that were there already."""
+
+    @cached_property
+    def steady_errors(self) -> SteadyErrors | None:
+        """The errors of the baseline; None without any, without a baseline, and without a fault."""
+        if not (self.has_baseline and self.faults):
+            return None
+        return SteadyErrors.before(self.samples, min(fault.start for fault in self.faults))
 
     @cached_property
     def _course(self) -> Course:
@@ -270,6 +280,12 @@ class Outage:
             verdict = Verdict.INCONCLUSIVE if reason else verdict
         elif verdict is Verdict.INCONCLUSIVE and self.broken:
             reason = self.broken
+        elif self.steady_errors:
+            # Errors that never end have no time of recovery.
+            if clause.figure == "recovery" or self.steady_errors.explain(self.counted.samples):
+                verdict, reason = Verdict.INCONCLUSIVE, f"{self.steady_errors}, so the fault's own effect is unknown"
+            else:
+                reason = f"{self.steady_errors}, too few to explain it"
         return Judgement(clause, value, verdict, reason)
 
     def _unasked(self) -> str:

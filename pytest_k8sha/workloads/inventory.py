@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._wait import eventually
@@ -60,15 +61,40 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
     )
 
 
-def settled(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
-    """As `read`, but waits up to `SETTLE` seconds for the pods of workloads that were created a moment ago."""
+def without(inventory: Inventory, names: Collection[str]) -> Inventory:
+    """The inventory without the workloads of these names, their autoscalers, and the Services and budgets that select
+    no other workload."""
+    if not names:
+        return inventory
+
+    def selecting(workloads: Iterable[Workload]) -> set[int]:
+        return {id(obj) for w in workloads for obj in (*inventory.services_of(w), *inventory.budgets_of(w))}
+
+    def target(autoscaler: dict[str, Any]) -> str:
+        reference = autoscaler["spec"]["scaleTargetRef"]
+        return f"{reference['kind']} {autoscaler['metadata']['namespace']}/{reference['name']}"
+
+    kept = [workload for workload in inventory.workloads if str(workload) not in names]
+    dropped = selecting(inventory.workloads) - selecting(kept)
+    return replace(
+        inventory,
+        workloads=kept,
+        services=[service for service in inventory.services if id(service) not in dropped],
+        budgets=[budget for budget in inventory.budgets if id(budget) not in dropped],
+        autoscalers=[autoscaler for autoscaler in inventory.autoscalers if target(autoscaler) not in names],
+    )
+
+
+def settled(cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Collection[str] = ()) -> Inventory:
+    """As `read`, but waits up to `SETTLE` seconds for the pods of workloads that were created a moment ago, except
+    those that ``ignore`` names."""
 
     def look() -> Inventory:
         cluster.snapshot.forget()
         return read(cluster, namespaces)
 
     inventory = read(cluster, namespaces)
-    if not list(_unsettled(inventory)):
+    if not list(_unsettled(without(inventory, ignore))):
         return inventory
     try:
         return eventually(
@@ -76,7 +102,7 @@ def settled(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
             what="young workloads have their pods",
             timeout=SETTLE,
             interval=0.1,
-            accept=lambda latest: not list(_unsettled(latest)),
+            accept=lambda latest: not list(_unsettled(without(latest, ignore))),
         )
     except WaitTimeout:
         return look()  # what is not ready by now is for the checks to say

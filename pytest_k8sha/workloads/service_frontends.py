@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.kube.selectors import covers
+
 if TYPE_CHECKING:
     from pytest_k8sha.workloads.model import Inventory, Object, Workload
 
@@ -96,6 +98,8 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
         if address == "None" or not ports:
             continue
         scheme, path = _asked(inventory, workload, ports[0])
+        if scheme == "tcp":
+            scheme, path = _shared_request(inventory, service, ports[0])
         notes = service["metadata"].get("annotations") or {}
         path = notes.get(PATH, path)
         frontends.append(
@@ -114,6 +118,14 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
             )
         )
     return frontends
+
+
+def _shared_request(inventory: Inventory, service: Object, port: Object) -> tuple[str, str]:
+    """The scheme and path of any workload behind a Service that has them: its pods all get the same requests."""
+    workloads = inventory.indexes.workloads[service["metadata"].get("namespace", "")]
+    selector = service["spec"].get("selector")
+    requests = (_asked(inventory, w, port) for w in workloads if w.replicas and covers(selector, w.labels))
+    return next((request for request in requests if request[0] != "tcp"), ("tcp", ""))
 
 
 def _asked(inventory: Inventory, workload: Workload, port: Object) -> tuple[str, str]:

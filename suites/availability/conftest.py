@@ -9,9 +9,11 @@ import pytest
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from pytest_k8sha import Cluster
+    from pytest_k8sha import Cluster, Judge
     from pytest_k8sha.backup.databases.base import System
+    from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.suites.availability.ingress_controllers import Finder
+    from pytest_k8sha.suites.availability.power_loss import PowerLosses
     from pytest_k8sha.suites.availability.storage import Storage
     from pytest_k8sha.suites.availability.traffic_thresholds import TrialThreshold
     from pytest_k8sha.workloads.model import Inventory
@@ -36,9 +38,16 @@ def inventory(cluster: Cluster, namespaces: list[str], _waited_for: dict[str, in
 
     All namespaces but the system's; ``--k8sha-namespace`` names others.
     """
+    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES, NO_WORKLOAD
     from pytest_k8sha.workloads.inventory import current
 
-    return current(cluster, namespaces, _waited_for)
+    objects = current(cluster, namespaces, _waited_for)
+    if not any(
+        (objects.workloads, objects.pods, objects.services, objects.budgets, objects.autoscalers, objects.ingresses)
+    ):
+        raise NotEvaluated(NO_WORKLOAD, remedy=NAME_NAMESPACES)
+    return objects
 
 
 @pytest.fixture(scope="session")
@@ -51,21 +60,37 @@ def goals(request: pytest.FixtureRequest) -> Mapping[str, float]:
 
 
 @pytest.fixture(scope="session")
-def look_again(namespaces: list[str]) -> Callable[[Cluster], Inventory]:
-    """The workloads as they are now, when an earlier check may have taken something away."""
-    from pytest_k8sha.workloads.inventory import settled
+def broken_workloads() -> BrokenWorkloads:
+    """The workloads that are broken without a fault."""
+    from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
 
-    def look(cluster: Cluster) -> Inventory:
-        cluster.snapshot.forget()
-        return settled(cluster, namespaces)
+    return BrokenWorkloads()
 
-    return look
+
+@pytest.fixture(scope="session")
+def look_again(namespaces: list[str], broken_workloads: BrokenWorkloads) -> Callable[[Cluster], Inventory]:
+    """The workloads as they are now, when an earlier check may have taken something away; without the broken ones."""
+    return lambda cluster: broken_workloads.healthy(cluster, namespaces)
 
 
 @pytest.fixture
-def present(cluster: Cluster, look_again: Callable[[Cluster], Inventory]) -> Inventory:
-    """As `inventory`, looked at anew."""
-    return look_again(cluster)
+def present(
+    cluster: Cluster, look_again: Callable[[Cluster], Inventory], broken_workloads: BrokenWorkloads, judge: Judge
+) -> Inventory:
+    """The workloads of a trial. The check's findings name those that are left out."""
+    healthy = look_again(cluster)
+    broken_workloads.judge_excluded(cluster, judge)
+    return healthy
+
+
+@pytest.fixture(scope="session")
+def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> PowerLosses:
+    """Lets the selected checks that stop the same nodes share one loss."""
+    from pytest_k8sha.plugin.item_state import case_of
+    from pytest_k8sha.suites.availability.power_loss import PowerLosses
+
+    cases = filter(None, map(case_of, request.session.items))
+    return PowerLosses([(case.cluster, case.spec.id) for case in cases if case.spec], goals["replaced"])
 
 
 @pytest.fixture(scope="session")

@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha import Cluster, Judge, check
-from pytest_k8sha.suites.availability import draining, node_loss, zones
+from pytest_k8sha.suites.availability import draining, node_loss
 from pytest_k8sha.workloads.model import Inventory  # noqa: TC001 - pytest shows it
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.suites.availability.draining import DrainResult
     from pytest_k8sha.suites.availability.node_loss import NodeLossResult
+    from pytest_k8sha.suites.availability.power_loss import PowerLosses
     from pytest_k8sha.suites.availability.traffic_thresholds import TrialThreshold
 
 RECOVERY = ["SOC2:A1.2", "SOC2:A1.3", "ISO-27001:A.8.14", "ISO-27001:A.5.30", "NIST-800-53r5:CP-4", "DORA:11"]
@@ -43,6 +45,12 @@ def keeper(cluster: Cluster, look_again: Callable[[Cluster], Inventory]) -> str:
     return node_loss.node_with_stateful_pods(look_again(cluster))
 
 
+@pytest.fixture
+def excluded(cluster: Cluster, broken_workloads: BrokenWorkloads, judge: Judge) -> None:
+    """The check's findings name the workloads that its trial left out."""
+    broken_workloads.judge_excluded(cluster, judge)
+
+
 @check(
     "AVL-NOD-002",
     "The scheduler places no new pod on a cordoned node",
@@ -66,12 +74,11 @@ def test_a_cordon_holds(cluster: Cluster, namespace: str, present: Inventory, ju
     why=(
         "A drain that does not finish blocks every upgrade of nodes, and a forced one ignores the PodDisruptionBudgets."
     ),
-    remedy=(
-        "Correct the budget that blocks evictions, or the reason why replacements do not start; the finding names both."
-    ),
+    remedy=("Correct the budget that blocks evictions, or the reason why replacements do not start."),
     controls=RECOVERY,
     requires=REAL,
 )
+@pytest.mark.usefixtures("excluded")
 def test_a_drain_ends(drained: DrainResult, judge: Judge) -> None:
     draining.judge_drain(judge, drained)
 
@@ -86,6 +93,7 @@ def test_a_drain_ends(drained: DrainResult, judge: Judge) -> None:
     controls=RECOVERY,
     requires=REAL,
 )
+@pytest.mark.usefixtures("excluded")
 def test_evictions_lose_no_request(drained: DrainResult, judge: Judge) -> None:
     drained.traffic.judge(judge)
 
@@ -106,6 +114,7 @@ def test_evictions_lose_no_request(drained: DrainResult, judge: Judge) -> None:
     controls=RECOVERY,
     requires=[*REAL, "faults:kubelet", "faults:heartbeat"],
 )
+@pytest.mark.usefixtures("excluded")
 def test_a_kubelet_is_not_missed(without_kubelet: NodeLossResult, judge: Judge) -> None:
     without_kubelet.traffic.judge(judge)
 
@@ -124,7 +133,7 @@ def test_a_kubelet_is_not_missed(without_kubelet: NodeLossResult, judge: Judge) 
     controls=RECOVERY,
     requires=[*REAL, "faults:kubelet", "faults:heartbeat"],
 )
-@pytest.mark.usefixtures("keeper")  # looked for first
+@pytest.mark.usefixtures("keeper", "excluded")  # looked for first
 def test_a_name_is_one_pod(without_kubelet: NodeLossResult, judge: Judge) -> None:
     node_loss.judge_names(judge, without_kubelet)
 
@@ -145,6 +154,11 @@ def test_a_name_is_one_pod(without_kubelet: NodeLossResult, judge: Judge) -> Non
     requires=[*REAL, "faults:heartbeat"],
 )
 def test_a_lost_zone_is_survived(
-    cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
+    cluster: Cluster,
+    namespace: str,
+    present: Inventory,
+    demands: Mapping[str, TrialThreshold],
+    judge: Judge,
+    power_losses: PowerLosses,
 ) -> None:
-    zones.lose(cluster, judge, present, demands["zone"])
+    power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from pytest_k8sha import Cluster, Judge, check
-from pytest_k8sha.probes import failure_domains
-from pytest_k8sha.suites.availability import leader_election, pod_rescheduling
+from pytest_k8sha.suites.availability import leader_election
+from pytest_k8sha.suites.availability.power_loss import PowerLosses
 from pytest_k8sha.workloads.model import Inventory
 
 RECOVERY = ["SOC2:A1.2", "SOC2:A1.3", "ISO-27001:A.8.14", "ISO-27001:A.5.30", "NIST-800-53r5:CP-4", "DORA:11"]
@@ -56,10 +56,9 @@ def test_a_silent_leader_is_replaced(
     requires=["faults:heartbeat", "nodes>=2"],
 )
 def test_a_lost_node_is_made_up_for(
-    cluster: Cluster, namespace: str, present: Inventory, judge: Judge, goals: Mapping[str, float]
+    cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
 ) -> None:
-    node = failure_domains.choose(present, but=failure_domains.control_planes(present.nodes))
-    pod_rescheduling.lose(cluster, judge, namespace, present, node, goals["replaced"])
+    power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, present)
 
 
 @check(
@@ -78,7 +77,6 @@ def test_a_lost_node_is_made_up_for(
     requires=["faults:heartbeat", "zones>=2"],
 )
 def test_a_lost_zone_is_made_up_for(
-    cluster: Cluster, namespace: str, present: Inventory, judge: Judge, goals: Mapping[str, float]
+    cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
 ) -> None:
-    zone = failure_domains.choose_zone(present, but=failure_domains.control_planes(present.nodes))
-    pod_rescheduling.lose(cluster, judge, namespace, present, zone, goals["replaced"])
+    power_losses.judge_replacement("AVL-ZON-001", cluster, judge, namespace, present)

@@ -10,6 +10,7 @@ import pytest
 
 from pytest_k8sha._process import ProcessId
 from pytest_k8sha._wait import eventually
+from pytest_k8sha.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.model import Run, Verdict
@@ -17,6 +18,8 @@ from pytest_k8sha.probes import canary
 from pytest_k8sha.probes.target import Target
 from pytest_k8sha.safety import journal
 from pytest_k8sha.suites.availability import draining, pod_loss, replica_loss, rolling_update, traffic_thresholds
+from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
+from pytest_k8sha.suites.availability.power_loss import CHOOSERS, PowerLosses
 from pytest_k8sha.suites.availability.state_recorder import StateRecorder
 from pytest_k8sha.suites.availability.traffic_thresholds import TrialThreshold
 from pytest_k8sha.workloads.inventory import read
@@ -196,3 +199,47 @@ def test_an_update_that_hangs_is_in_no_release_s_way(cluster: Cluster, initial: 
     rolling_update.remove_init_container(cluster, {"name": "web", "namespace": space})
     assert deployments.get("web", space)["metadata"]["generation"] == before
     cluster.delete_namespace(space, wait=False)
+
+
+def test_a_broken_workload_is_reported_once(cluster: Cluster, spaces: list[str]) -> None:
+    """Trials leave it out. They stay inconclusive until a check of the run has reported it."""
+    body = canary.deployment("prices")
+    body["spec"]["template"]["metadata"]["annotations"] = {"k8sha.dev/pull": "fails"}
+    cluster.resource("apps/v1", "Deployment").create(body, spaces[0])
+    broken, unreported, report, trial = BrokenWorkloads(), BrokenWorkloads(), Judge(), Judge()
+    inventory = eventually(
+        lambda: look(cluster, spaces), accept=lambda now: any(failure_of(now, w) for w in now.scalable), timeout=60
+    )
+    broken.judge(cluster, report, inventory)
+    assert report.count() == {"passed": 2, "failed": 1}
+    assert "ImagePullBackOff" in report.conclude()[1]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("pytest_k8sha.workloads.inventory.SETTLE", 0.0)
+        for run in (broken, unreported):
+            assert [workload.name for workload in run.healthy(cluster, spaces).scalable] == ["cart", "cart"]
+            run.judge_excluded(cluster, trial)
+    assert [finding.verdict for finding in trial.findings] == [Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE]
+
+
+def test_three_checks_share_one_loss(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A zone of one node is stopped once, and each check has its own findings: the only replica was not spread, and
+    was replaced."""
+    shop, namespace = cluster.create_namespace("shop"), cluster.create_namespace("canary")
+    cluster.resource("apps/v1", "Deployment").create(canary.deployment("web"), shop)
+    eventually(lambda: uids(cluster, [shop]), what="the pod is ready", timeout=60)
+    plans, inject = [], NodesEngine.inject
+
+    def count(engine: NodesEngine, plan: Any) -> None:
+        plans.append(plan)
+        inject(engine, plan)
+
+    monkeypatch.setattr(NodesEngine, "inject", count)
+    losses, requests = PowerLosses([(cluster.name, check) for check in CHOOSERS], 300.0), Judge()
+    losses.judge_requests(cluster, requests, namespace, look(cluster, [shop]), replace(QUICK, within=120.0))
+    assert "0 of 1 ready pods were outside" in requests.conclude()[1]
+    for check, domain in zip(CHOOSERS, ("node", "zone"), strict=True):
+        judge = Judge()
+        losses.judge_replacement(check, cluster, judge, namespace, look(cluster, [shop]))
+        assert [(f.subject, f.verdict) for f in judge.findings] == [(f"Deployment {shop}/web", Verdict.PASSED)]
+        assert f"{domain} not ready after" in {measure.name for measure in judge.measures}
+    assert len(plans) == 1

@@ -126,6 +126,19 @@ def test_a_creation_that_fails_leaves_nothing(fakes: Fakes, tmp_path: Path) -> N
     assert len(fakes.calls("kind create")) == 1
 
 
+def test_a_node_image_that_cannot_be_pulled_is_the_cause(fakes: Fakes, tmp_path: Path) -> None:
+    """The error names the image and the option, whatever else is doubtful on this machine."""
+    (fakes.folder / "info").write_text('{"CgroupVersion": "1"}')
+    fakes.switch(
+        "fails",
+        'ERROR: failed to create cluster: failed to pull image "node:1": command "docker pull node:1" failed with '
+        "error: exit status 1\nCommand Output: no such host\n",
+    )
+    with pytest.raises(StartFailed, match="the node image node:1 could not be pulled: no such host") as error:
+        KindProvider().create(kind_fakes.order(tmp_path))
+    assert error.value.remedy.endswith("image=IMAGE")
+
+
 def test_a_creation_that_lost_a_race_is_tried_again(fakes: Fakes, tmp_path: Path) -> None:
     """Where kind is known to race, it is run a second time, and not a third."""
     fakes.switch("fails", "ERROR: failed to lock config file: open kubeconfig.lock: file exists")

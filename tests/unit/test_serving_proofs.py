@@ -61,6 +61,8 @@ class Probed:
     def samples(self) -> list[Any]:
         return [SimpleNamespace(ok=True, instance=self.said)]
 
+    def await_baseline(self) -> None: ...
+
     def await_recovery(self, _: float) -> None: ...
 
     def halt(self) -> None:

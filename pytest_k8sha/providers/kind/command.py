@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import signal
 import tempfile
@@ -38,6 +39,15 @@ def find() -> Path | None:
 
 def version(path: Path) -> str:
     return _process.run([path, "version"], timeout=_ANSWER).stdout.strip()
+
+
+def pull_failure(output: str) -> str:
+    """The node image that kind could not pull, with the engine's last line; empty after any other failure."""
+    match = re.search(r'failed to pull image "([^"]+)": command "(?:docker|podman|nerdctl) pull', output)
+    if match is None:
+        return ""
+    reason = output.strip().splitlines()[-1].removeprefix("Command Output: ")
+    return f"the node image {match[1]} could not be pulled: {reason}"
 
 
 class Kind:

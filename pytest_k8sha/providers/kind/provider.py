@@ -203,6 +203,12 @@ class KindProvider(Provider):
                     remedy=remains.remedy,
                     left=True,
                 ) from error
+            if isinstance(error, ProgramFailed) and (cause := command.pull_failure(str(error))):
+                raise StartFailed(
+                    f"the cluster {request.name} did not start: {cause}",
+                    logs=tails,
+                    remedy=f"name a node image that the engine has or can pull: {request.name}=kind,image=IMAGE",
+                ) from error
             if isinstance(error, (ProgramFailed, WaitTimeout)):
                 raise StartFailed(
                     f"the cluster {request.name} did not start: {error}",

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.model import Verdict
+from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES
 from pytest_k8sha.suites.availability.traffic import Traffic
 from pytest_k8sha.workloads import service_frontends
 from pytest_k8sha.workloads.model import subject
@@ -45,7 +46,7 @@ def ask(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThres
     if not inventory.services:
         raise NotEvaluated(
             "there is no Service whose users could be asked for",
-            remedy="name the namespaces of the workloads with --k8sha-namespace",
+            remedy=NAME_NAMESPACES,
         )
     standing = [workload for workload in inventory.workloads if inventory.wanted(workload)]
     doors = {
@@ -57,7 +58,7 @@ def ask(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThres
     with Traffic(cluster, [*doors.values()], demand) as traffic, suppress(WaitTimeout):  # the samples then say why
         eventually(
             lambda: all(_tells(probe) for _, probe in traffic.probes),
-            what="the samples of every Service tell",
+            what="every Service has had enough requests for a verdict",
             timeout=demand.within,
             interval=0.5,
             growth=1.0,

@@ -130,6 +130,7 @@ def dns_probe(
         with availability(
             target, rate=RATE, timeout=TIMEOUT, objective=demand.felt, journal=cluster.guard.journal
         ) as probe:
+            probe.await_baseline()
             yield probe
 
 

@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.suites.availability.traffic_thresholds import TrialThreshold
     from pytest_k8sha.workloads.model import Inventory, Workload
 
+NO_WORKLOAD = "there is no running workload in the judged namespaces"
+NAME_NAMESPACES = "deploy one, or name its namespace: `k8sha run --namespace NAME`, `pytest --k8sha-namespace NAME`"
+
 
 def choose_worker(inventory: Inventory) -> str:
     """Chooses the worker whose loss affects the most workloads. Raises `Inconclusive` where no other node remains."""
@@ -34,10 +37,7 @@ def choose_worker(inventory: Inventory) -> str:
 def require_workloads(inventory: Inventory) -> None:
     """Raises `NotEvaluated` where there is no workload to judge, so that no node is drained or stopped in vain."""
     if not inventory.scalable:
-        raise NotEvaluated(
-            "there is no workload whose users could feel it",
-            remedy="name the namespaces of the workloads with --k8sha-namespace",
-        )
+        raise NotEvaluated(NO_WORKLOAD, remedy=NAME_NAMESPACES)
 
 
 @dataclass
@@ -55,6 +55,8 @@ class DrainResult:
     moved: list[tuple[Workload, list[str], ObservedTransition]] = field(default_factory=list)
     ended: dict[Target, ObservedTransition] = field(default_factory=dict)
     left: list[Target] = field(default_factory=list)
+    reasons: dict[str, str] = field(default_factory=dict)
+    """Why the pods of each workload did not run at the end of the drain."""
 
 
 def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory) -> None:
@@ -120,6 +122,8 @@ def drain(cluster: Cluster, inventory: Inventory, demand: TrialThreshold) -> Dra
                 timeout=max(1.0, demand.within - (_clock.now() - began)),
                 what="the evicted pods have ended, and are replaced elsewhere",
             )
+            for workload, _ in touched:
+                drained.reasons[str(workload)] = "; ".join(sorted({p.trouble for p in film.last.of(workload)} - {""}))
         drained.blocked, drained.evicted, drained.left = dict(engine.blocked), dict(engine.evicted), engine.left
         traffic.touched = {
             str(w) for w in inventory.scalable if any(pod.uid in evicted_uids for pod in before.ready(w))
@@ -163,7 +167,10 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
                 workload, f"none of its pods on {drained.node} was evicted: they had ended, or gone by themselves"
             )
         else:
-            spell.judge(judge, seen=f"evicted from {drained.node}, whole elsewhere {moment}", rule=rule)
+            observation = f"evicted from {drained.node}, whole elsewhere {moment}"
+            if moment.hi is None:
+                observation += f": {drained.reasons.get(str(workload)) or 'its pods on other nodes are not all ready'}"
+            spell.judge(judge, seen=observation, rule=rule)
     covered = {(workload.namespace, name) for workload, names, _ in drained.moved for name in names}
     for target, why in drained.blocked.items():
         if (target.namespace, target.name) not in covered:

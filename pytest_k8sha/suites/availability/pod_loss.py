@@ -12,6 +12,7 @@ from pytest_k8sha.chaos.experiment import Experiment
 from pytest_k8sha.chaos.spec import order
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.state_recorder import StateRecorder
 from pytest_k8sha.suites.availability.traffic import Traffic
 from pytest_k8sha.workloads import service_frontends
@@ -111,6 +112,7 @@ def remove(
 
     ``action`` is delete or container-kill.
     """
+    require_workloads(inventory)
     targets = choose_targets(inventory)
     report_untouched(judge, inventory.scalable, targets)
     if not targets:
@@ -195,6 +197,7 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
 def unready(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
     """Freezes a container of one pod behind each Service until the Service removes the pod from its endpoints; then
     thaws it, and checks that the pod returns without a restart."""
+    require_workloads(inventory)
     doors = service_frontends.fronts(inventory)
     served = {str(front.workload) for front in doors}
     targets = {str(t.workload): t for t in choose_targets(inventory) if str(t.workload) in served}

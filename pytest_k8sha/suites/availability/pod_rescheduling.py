@@ -7,7 +7,7 @@ by the time for which that pod is missing.
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import _clock
@@ -22,7 +22,7 @@ from pytest_k8sha.probes.transition import UNREACHABLE, ObservedTransition, tole
 from pytest_k8sha.workloads.model import is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container
+    from collections.abc import Callable, Container, Mapping
 
     from pytest_k8sha.chaos.engine import Observation, Plan
     from pytest_k8sha.checks.judge import Judge
@@ -112,28 +112,63 @@ class _Noticing(NodesEngine):
 def lose(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory, domain: Place, allowed: float) -> None:
     """Stops a node or a zone, judges and measures the replacement of its pods, and starts it again. ``namespace`` gets
     the canary; a pod may be missing for ``allowed`` seconds."""
-    node = canary.placed(cluster, namespace, "canary", near=min(domain.nodes))
-    if node not in domain.nodes:
-        raise Inconclusive(f"the canary was to be on {domain} and was placed on {node}")
-    control = _watch("the canary", None, canary.pods(cluster, namespace, "canary"), 1)
-    unsteady = _unsteady(cluster, inventory, domain.nodes)
-    for name, readiness in unsteady.items():
-        judge.unsure(name, f"before the loss {readiness}: what it lacks afterwards cannot be told apart")
-    subjects = [subject for subject in watched(inventory, domain.nodes) if subject.name not in unsteady]
-    engine, other_nodes = _Noticing(cluster), _others(cluster, domain.nodes)
-    noticed = NOTICED + PACE * (len(domain.nodes) - 1)
-    experiment = Experiment(cluster, taken(f"{domain.sort}-lost", "stop", domain.nodes, noticed), engine)
-    try:
-        with experiment.running():
-            begun = experiment.report.injected[0]
-            loss = _Loss(cluster, judge, namespace, inventory, domain, allowed, begun, other_nodes)
-            loss.measure(f"{domain.sort} not ready after", engine.noticed, since=begun)
-            loss.judge_all(control, subjects)
-    finally:
-        cluster.snapshot.forget()
-    back = (experiment.report.phase("steady after").ended or 0.0) - experiment.report.phase("recover").began
-    judge.measure(f"{domain.sort} back after its loss", round(back, 2), "s")
-    _settle(cluster, inventory, [subject.workload for subject in subjects if subject.workload])
+    Rescheduling(cluster, namespace, inventory, {domain: judge}, allowed).run()
+
+
+class Rescheduling:
+    """Measures the replacement of pods during one loss, for the judge of each failure domain. All domains have the same
+    nodes. The constructor places the canary, and raises `Inconclusive` where it lands elsewhere."""
+
+    def __init__(
+        self, cluster: Cluster, namespace: str, inventory: Inventory, judges: Mapping[Place, Judge], allowed: float
+    ) -> None:
+        domain = next(iter(judges))
+        node = canary.placed(cluster, namespace, "canary", near=min(domain.nodes))
+        if node not in domain.nodes:
+            raise Inconclusive(f"the canary was to be on {domain} and was placed on {node}")
+        self._judges = judges
+        self._control = _watch("the canary", None, canary.pods(cluster, namespace, "canary"), 1)
+        unsteady = _unsteady(cluster, inventory, domain.nodes)
+        for judge in judges.values():
+            for name, readiness in unsteady.items():
+                judge.unsure(name, f"before the loss {readiness}: what it lacks afterwards cannot be told apart")
+        self._subjects = [subject for subject in watched(inventory, domain.nodes) if subject.name not in unsteady]
+        other_nodes = _others(cluster, domain.nodes)
+        self._loss = _Loss(cluster, judges[domain], namespace, inventory, domain, allowed, 0.0, other_nodes)
+        self.engine = _Noticing(cluster)
+
+    def run(self) -> None:
+        """Makes the loss itself."""
+        cluster, domain = self._loss.cluster, self._loss.place
+        noticed = NOTICED + PACE * (len(domain.nodes) - 1)
+        experiment = Experiment(cluster, taken(f"{domain.sort}-lost", "stop", domain.nodes, noticed), self.engine)
+        try:
+            with experiment.running():
+                self.observe(experiment)
+        finally:
+            cluster.snapshot.forget()
+        self.finish(experiment)
+
+    def observe(self, experiment: Experiment) -> None:
+        """Waits for the replacements and judges them, while an experiment of `engine` holds its fault."""
+        self._loss.begun = experiment.report.injected[0]
+        self._loss.await_replacements(self._control, self._subjects)
+        for domain, judge in self._judges.items():
+            loss = replace(self._loss, judge=judge, place=domain)
+            loss.measure(f"{domain.sort} not ready after", self.engine.noticed, since=loss.begun)
+            loss.judge_all(self._control, self._subjects)
+
+    def finish(self, experiment: Experiment) -> None:
+        """Measures the return of the nodes after the experiment, and waits for the affected workloads."""
+        recover, steady = experiment.report.phase("recover"), experiment.report.phase("steady after")
+        for domain, judge in self._judges.items():
+            if recover.ok and steady.ok:
+                judge.measure(
+                    f"{domain.sort} back after its loss", round((steady.ended or 0.0) - recover.began, 2), "s"
+                )
+            else:
+                judge.unsure(domain, f"it did not come back: {(steady if recover.ok else recover).said}")
+        _settle(self._loss.cluster, self._loss.inventory, [s.workload for s in self._subjects if s.workload])
 
 
 def _settle(cluster: Cluster, inventory: Inventory, lost: list[Workload]) -> None:
@@ -197,19 +232,22 @@ class _Loss:
     begun: float
     others: dict[str, str]
 
-    def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
+    def await_replacements(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
         every, awaited = [control, *subjects], [s for s in subjects if not s.tolerates_loss(self.allowed)]
         # Without the canary nothing is proved, so it is waited for in any case.
         self._wait(lambda: control.done, max(self._left, PACE * len(self.place.nodes) + REPLACED), every)
+        if control.done:
+            self._wait(lambda: all(s.gone for s in awaited), self._left, every)
+            self._wait(lambda: all(s.done for s in awaited), min(REPLACED, self._left), every)
+            alone = self.cluster.state.made
+            self._wait(lambda: all(s.done or (alone and s.waiting) for s in awaited), self._left, every)
+
+    def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
         proved = self.judge.control(
             control.done, f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
         )
         if proved:
             self.measure("canary replaced after", control.replaced)
-            self._wait(lambda: all(s.gone for s in awaited), self._left, every)
-            self._wait(lambda: all(s.done for s in awaited), min(REPLACED, self._left), every)
-            alone = self.cluster.state.made
-            self._wait(lambda: all(s.done or (alone and s.waiting) for s in awaited), self._left, every)
         now = _others(self.cluster, self.place.nodes)
         wavering = {name: now.get(name, "gone") for name, was in self.others.items() if now.get(name, "gone") != was}
         for subject in subjects if proved else ():
@@ -235,7 +273,8 @@ class _Loss:
             return done()
 
         with suppress(WaitTimeout):
-            eventually(look, what="pods are replaced", timeout=timeout, interval=_EVERY, growth=1.0)
+            condition = f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
+            eventually(look, what=condition, timeout=timeout, interval=_EVERY, growth=1.0)
 
     def _look_at_pods(self, looked: list[AffectedWorkload]) -> None:
         requested = _clock.now() - self.begun

@@ -140,6 +140,8 @@ def _lose(
                 judge.unsure(row.asked.subject, error.problem)
         if not begun:
             return
+        for _, probe in begun:
+            probe.await_baseline()
         removal = Experiment(cluster, loss.order([row.pods[turn] for row, _ in begun], demand), PodsEngine(cluster))
         with ExitStack() as faults:
             marks = [faults.enter_context(probe.fault(f"a replica is lost ({loss.action})")) for _, probe in begun]

@@ -22,6 +22,7 @@ from pytest_k8sha.fleet import undo
 from pytest_k8sha.fleet.undo import Undo
 from pytest_k8sha.fleet.undo_names import IMAGES
 from pytest_k8sha.model import nonce
+from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.state_recorder import StateRecorder
 from pytest_k8sha.suites.availability.traffic import NO_FRONT, Traffic
 from pytest_k8sha.workloads import service_frontends
@@ -333,6 +334,7 @@ def _chosen(
     judge: Judge, inventory: Inventory, why_not: Callable[[Workload], str]
 ) -> tuple[list[Workload], list[ServiceFrontend]]:
     """The workloads behind a Service that can be updated, and their fronts. Reports the reason for the others."""
+    require_workloads(inventory)
     doors, chosen = service_frontends.fronts(inventory), []
     served = {str(front.workload) for front in doors}
     for workload in inventory.scalable:

@@ -168,7 +168,7 @@ class Traffic:
         return self.touched is None or str(front.workload) in self.touched
 
     def _begin(self, front: ServiceFrontend, nodes: list[dict[str, Any]], stack: ExitStack) -> Probe | str:
-        """Starts the probe of a front and waits for its first answer; or returns the reason why there is none.
+        """Starts the probe of a front and measures its baseline; or returns the reason why there is none.
         ``stack`` removes what was created for it."""
         cluster = self._cluster
         try:
@@ -179,7 +179,7 @@ class Traffic:
                 address = node_address(cluster, nodes, self._avoid, number)
             if address is None:
                 return f"{front} cannot be reached from this machine: no node that stays has an address"
-            return stack.enter_context(
+            probe = stack.enter_context(
                 availability(
                     target(front.at(*address)),
                     rate=front.rate,
@@ -192,6 +192,9 @@ class Traffic:
             return f"{front} is not reached from outside, and got no node port for the trial: {error.problem}"
         except (Inconclusive, UsageError) as error:
             return error.problem
+        if probe.objective is not None:
+            probe.await_baseline()
+        return probe
 
 
 def target(front: ServiceFrontend) -> Target:

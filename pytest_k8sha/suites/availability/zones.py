@@ -6,6 +6,7 @@ requests must succeed all the time, and the errors must end.
 
 from __future__ import annotations
 
+import threading
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.chaos.engines.nodes import NodesEngine, taken
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.checks.judge import Judge
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.probes.failure_domains import Place
+    from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
     from pytest_k8sha.suites.availability.traffic_thresholds import TrialThreshold
     from pytest_k8sha.workloads.model import Inventory
 
@@ -38,21 +40,33 @@ def choose(inventory: Inventory) -> Place:
         return failure_domains.choose(inventory, but=spared)
 
 
-def lose(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def lose(
+    cluster: Cluster,
+    judge: Judge,
+    inventory: Inventory,
+    demand: TrialThreshold,
+    rescheduling: Rescheduling | None = None,
+) -> None:
     """Stops a zone or a node, judges the requests of users and the placement of replicas, and starts it again.
+    ``rescheduling`` takes its measurements during the same loss.
 
     Raises `NotEvaluated` without a workload.
     """
     require_workloads(inventory)
     part = choose(inventory)
     domain = str(part) if part.zone else f"node {part}"
-    experiment = Experiment(cluster, taken("zone", "stop", part.nodes, demand.within), NodesEngine(cluster))
+    engine = rescheduling.engine if rescheduling else NodesEngine(cluster)
+    experiment = Experiment(cluster, taken("zone", "stop", part.nodes, demand.within), engine)
     doors = service_frontends.fronts(inventory)
     with Traffic(cluster, doors, demand, avoid=sorted(part.nodes)) as traffic, StateRecorder(cluster) as film:
         before = film.last
         with experiment.judged(judge):
             traffic.mark(f"{domain} is lost", experiment.report.injected)
-            traffic.settle(demand.within)  # for as long as the cluster has to get over it
+            users = threading.Thread(target=_until_recovered, args=(traffic, demand), name="users", daemon=True)
+            users.start()
+            if rescheduling:
+                rescheduling.observe(experiment)
+            users.join()  # each of its waits has a deadline
             traffic.stop()  # what users feel of the way back is not the loss
     traffic.touched = {str(w) for w in inventory.scalable if any(p.node in part.nodes for p in before.ready(w))}
     for workload in inventory.scalable:
@@ -71,3 +85,12 @@ def lose(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThre
         )
     traffic.judge(judge)
     traffic.judge_unasked(judge, [w for w in inventory.scalable if str(w) in (traffic.touched or ())])
+    if rescheduling:
+        rescheduling.finish(experiment)
+
+
+def _until_recovered(traffic: Traffic, demand: TrialThreshold) -> None:
+    """Ends the requests once the Services have recovered: a longer wait for pods would dilute their errors."""
+    traffic.settle(demand.within)
+    for _, probe in traffic.probes:
+        probe.halt()

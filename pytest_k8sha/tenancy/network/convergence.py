@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import _clock
+from pytest_k8sha._wait import report_wait
 from pytest_k8sha.kube.forward import LANES
 from pytest_k8sha.tenancy.network.agnhost import Agent, dialled
 from pytest_k8sha.tenancy.network.connectivity_matrix import Ask, Expected, Outcome, ProbeResult, Promise, Table
@@ -83,7 +84,9 @@ def settle(
     last: dict[Cell, Outcome] = {}
     equal, lo = 0, 0.0
     hi: float | None = None
+    state = "are open without policies" if lifted is None else "follow the policies"
     while True:
+        report_wait(f"{len(promises)} connections {state}, {agreeing} times in a row", deadline)
         start = _clock.now()
         table = Table(promises, eyes.look(list(promises), patience=patience), lifted or {})
         times.append(_clock.now() - start)

@@ -1,0 +1,45 @@
+"""Shows what a check is waiting for: in the view of `k8sha run`, and with ``pytest -v``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from pytest_k8sha import _wait
+from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.plugin.progress import PATIENCE
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from pytest_k8sha._clock import Deadline
+    from pytest_k8sha.plugin.session import Session
+
+
+class Waits:
+    """One line for each wait that lasts `PATIENCE` seconds."""
+
+    def __init__(self, session: Session) -> None:
+        self.session = session
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
+        case, config = case_of(item), item.config
+        enabled = config.option.verbose > 0 or config.pluginmanager.hasplugin("k8sha-progress-view")
+        if case is None or case.spec is None or not enabled:
+            return (yield)
+        check = " on ".join(filter(None, [case.spec.id, case.cluster]))
+        shown: set[Deadline] = set()
+
+        def show(condition: str, deadline: Deadline) -> None:
+            if deadline.spent >= PATIENCE and deadline not in shown:
+                shown.add(deadline)
+                line = f"{check} waits up to {deadline.seconds:.0f} s for: {condition}"
+                self.session.progress.say(self.session.redact(line))
+
+        token = _wait.LISTENER.set(show)
+        try:
+            return (yield)
+        finally:
+            _wait.LISTENER.reset(token)

@@ -1,0 +1,103 @@
+"""Workloads that are broken before any fault: one check reports them, and the trials leave them out."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kubectl import container_logs, failures
+from pytest_k8sha.kubectl.failures import Failure
+from pytest_k8sha.kubectl.pods import condition
+from pytest_k8sha.workloads.inventory import YOUNG, settled, without
+from pytest_k8sha.workloads.model import age, is_ready, is_terminated
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.workloads.model import Inventory, Object, Workload
+
+RESTARTS = 2
+"""Restarts after which a container that is down again is in a crash loop."""
+NOT_READY = "NotReady"
+_CANNOT_START = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
+
+
+def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
+    """Why a workload lacks replicas; None where it has them all, or its pods may still be starting."""
+    pods = inventory.pods_of(workload)
+    if sum(map(is_ready, pods)) >= workload.replicas:
+        return None
+    unready = [pod for pod in pods if not is_ready(pod) and not is_terminated(pod)]
+    return next(filter(None, [*map(_crash_loop, unready), *map(_stuck, unready)]), None)
+
+
+def _crash_loop(pod: Object) -> Failure | None:
+    """Between two starts the kubelet reports a container as terminated, or as waiting. The reason Unknown is that of a
+    node that was restarted."""
+    name, status = pod["metadata"]["name"], pod.get("status") or {}
+    for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
+        state = container.get("state") or {}
+        last = state.get("terminated") or (container.get("lastState") or {}).get("terminated")
+        down = "running" not in state and not container.get("ready")
+        if down and last and last.get("reason") != "Unknown" and container.get("restartCount", 0) >= RESTARTS:
+            message = f"ended with exit code {last.get('exitCode')} ({last.get('reason')})"
+            remedy = "correct what the container's log names, or its command and its memory limit"
+            subject = f"pod {name}, container {container['name']}"
+            return Failure(subject, "CrashLoopBackOff", message, remedy, pod=name, container=container["name"])
+    return None
+
+
+def _stuck(pod: Object) -> Failure | None:
+    failure, ready = next(failures.of_pods([pod], [], []), None), condition(pod, "Ready")
+    if failure and failure.reason in _CANNOT_START:
+        return failure if failure.reason.startswith("Create") else replace(failure, remedy="")
+    seconds = age(ready.get("lastTransitionTime") or pod["metadata"]["creationTimestamp"])
+    if seconds < YOUNG:
+        return None
+    message = f"for {seconds:.0f} s: {ready.get('message', '')}"
+    return failure or Failure(f"pod {pod['metadata']['name']}", NOT_READY, message, "")
+
+
+class BrokenWorkloads:
+    """The broken workloads of the clusters of one run."""
+
+    def __init__(self) -> None:
+        self._reported: defaultdict[str, set[str]] = defaultdict(set)
+        self._excluded: defaultdict[str, dict[str, Failure]] = defaultdict(dict)
+
+    def judge(self, cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
+        """One finding for each workload; that of a broken one has its container's reason and last log lines."""
+        for workload in inventory.scalable:
+            pods, failure = inventory.pods_of(workload), failure_of(inventory, workload)
+            ready = sum(map(is_ready, pods))
+            replicas = f"{ready} of {workload.replicas} replicas are ready"
+            if failure is None:
+                (judge.ok if ready or not workload.replicas else judge.unsure)(workload, replicas)
+                continue
+            self._reported[cluster.name].add(str(workload))
+            log = container_logs.last_lines(cluster.client, workload.namespace, pods, failure.pod, failure.container)
+            description = "\n".join([f"{replicas}: {failure}", *log])
+            if failure.reason == NOT_READY:  # it may be a slow start
+                judge.unsure(workload, description)
+            else:
+                judge.bad(workload, seen=description, remedy=failure.remedy, cause="its pods cannot run")
+
+    def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
+        """Reads the inventory for a trial: without the workloads that are broken, and without a wait for them."""
+        cluster.snapshot.forget()
+        inventory = settled(cluster, namespaces, ignore={*self._reported[cluster.name], *self._excluded[cluster.name]})
+        broken = {str(w): failure for w in inventory.scalable if (failure := failure_of(inventory, w))}
+        self._excluded[cluster.name] = broken
+        return without(inventory, broken)
+
+    def judge_excluded(self, cluster: Cluster, judge: Judge) -> None:
+        """Names the workloads that `healthy` left out last. One that no check of this run has reported leaves the
+        trial inconclusive, so that the run does not pass."""
+        for workload, failure in self._excluded[cluster.name].items():
+            if workload in self._reported[cluster.name]:
+                judge.skip(workload, f"{workload} was broken before the trial ({failure.reason}): see AVL-RUN-001")
+            else:
+                judge.unsure(workload, f"it was broken before the trial, and was left out: {failure}")
