@@ -38,6 +38,7 @@ COMMANDS = {
     "verify": ("verify", "Check that a record is complete and unchanged."),
     "fleet": ("fleet", "Compare many clusters."),
     "failover": ("failover", "Move a service between clusters, by the mechanism of a plan."),
+    "drill": ("drill", "Check and run disaster drills."),
     "bcp": ("bcp", "Check the files of business continuity; make the plan and the runbooks."),
     "calendar": ("bcp", "Show the drills of the year: due, overdue, done."),
     "notify": ("notify", "Send a test message to receivers of notifications."),

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import click
 
 from pytest_k8sha.cli import options
+
+if TYPE_CHECKING:
+    from pytest_k8sha.fleet.recover import Recovered
+    from pytest_k8sha.providers.base import Progress
 
 
 @click.command("recover")
@@ -14,7 +20,8 @@ from pytest_k8sha.cli import options
 def recover(*, dry_run: bool, as_json: bool) -> None:
     """Remove what killed runs left behind: clusters, processes, objects on clusters and folders.
 
-    Active runs are not touched. The exit code is 3 when something could not be removed.
+    A killed drill is rolled back, and its record says so. Active runs are not touched.
+    The exit code is 3 when something could not be removed.
     """
     from pytest_k8sha.cli import console
     from pytest_k8sha.fleet.recover import recover as clean_up
@@ -23,7 +30,8 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
     from pytest_k8sha.suites.undo_handlers import WAYS
 
     with console.working("looking for runs that were killed") as progress:
-        runs = clean_up(Settings.from_environment(), Registry(), progress, dry_run=dry_run, ways=WAYS)
+        runs = _drills(progress, dry_run=dry_run)
+        runs += clean_up(Settings.from_environment(), Registry(), progress, dry_run=dry_run, ways=WAYS)
     remains = sum(len(run.remains) for run in runs)
     if as_json:
         console.dump({"runs": [run.as_dict() for run in runs], "dry_run": dry_run, "remains": remains})
@@ -42,3 +50,17 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
             console.say("no killed run left anything behind")
     if remains:
         click.get_current_context().exit(3)
+
+
+def _drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:
+    from pytest_k8sha.drills.checkpoint import Checkpoint
+    from pytest_k8sha.fleet.recover import Recovered
+
+    killed = [checkpoint for checkpoint in Checkpoint.all() if not checkpoint.owner.alive]
+    if dry_run or not killed:
+        return [
+            Recovered(f"drill {c.id}", removed=[f"the changes of step {step}" for step in c.rollbacks]) for c in killed
+        ]
+    from pytest_k8sha.drills import recovery
+
+    return [recovery.recover(checkpoint, progress) for checkpoint in killed]

@@ -17,6 +17,7 @@ KINDS = {
     "restore": "a restore plan (`--k8sha-restore`)",
     "federation": "what the clusters of a fleet share (`--k8sha-federation`)",
     "failover": "a failover plan (`--k8sha-failover`)",
+    "drill": "a drill (`*.drill.yaml`)",
     "bia": "a BIA file: services, what they promise, and how they recover",
     "schedule": "a calendar of drills",
     "improvements": "improvements that drills, incidents and reviews asked for",
@@ -51,6 +52,7 @@ def of(kind: str) -> dict[str, Any]:
         "restore": _restore,
         "federation": _federation,
         "failover": _failover,
+        "drill": _drill,
         "bia": _bia,
         "schedule": _schedule,
         "improvements": _improvements,
@@ -157,6 +159,15 @@ def _bia() -> dict[str, Any]:
     from pytest_k8sha.continuity.bia import Bia
 
     return Bia.model_json_schema()
+
+
+def _drill() -> dict[str, Any]:
+    from pytest_k8sha.drills.spec import DrillSpec
+
+    schema, fleet = DrillSpec.model_json_schema(), _fleet()
+    schema["$defs"] |= fleet["$defs"]
+    schema["properties"]["clusters"] = fleet["properties"]["clusters"]
+    return schema
 
 
 def _exceptions() -> dict[str, Any]:

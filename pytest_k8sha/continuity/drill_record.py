@@ -224,9 +224,14 @@ class DrillResult:
                 self.end, self.ended = entry, time
 
 
+def line_data(drill: str, entry: Entry) -> dict[str, Any]:
+    """The data of a line of the drill with the id ``drill``."""
+    return {"drill": drill, **entry.model_dump(mode="json", exclude_none=True)}
+
+
 def append(record: hash_chain.Record, drill: str, entry: Entry) -> hash_chain.Line:
     """Writes one line of the drill with the id ``drill``."""
-    return record.append(entry.line_kind, {"drill": drill, **entry.model_dump(mode="json", exclude_none=True)})
+    return record.append(entry.line_kind, line_data(drill, entry))
 
 
 def load(*paths: Path) -> list[DrillResult]:
@@ -259,21 +264,23 @@ def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
 
 
 def _add(drills: dict[str, DrillResult], record: hash_chain.RecordFile, line: hash_chain.Line) -> DrillResult:
-    data, place = line["data"], f"{record.path}:{line['seq'] + 1}"
+    data, location = line["data"], f"{record.path}:{line['seq'] + 1}"
     if isinstance(version := data.get("version"), int) and version > VERSION:
-        problem = f"{place}: the drill was recorded in format {version}; this release reads up to format {VERSION}"
+        problem = f"{location}: the drill was recorded in format {version}; this release reads up to format {VERSION}"
         raise UsageError(problem, remedy="upgrade pytest-k8sha")
     try:
         entry, time = _ENTRIES[line["kind"]].model_validate(data), _TIME.validate_python(line["time"])
     except ValidationError as error:
         first = error.errors()[0]
-        problem = f"{place}: malformed {line['kind']} line: {'.'.join(map(str, first['loc']))}: {first['msg']}"
+        problem = f"{location}: malformed {line['kind']} line: {'.'.join(map(str, first['loc']))}: {first['msg']}"
         raise UsageError(problem, remedy=f"k8sha verify {record.path}") from None
     drill_id = str(data.get("drill"))
     if isinstance(entry, Plan):
         drills.setdefault(drill_id, DrillResult(drill_id, entry, time))
     if drill_id not in drills:
-        raise UsageError(f"{place}: the start of the drill is missing", value=drill_id, remedy="give all its records")
+        raise UsageError(
+            f"{location}: the start of the drill is missing", value=drill_id, remedy="give all its records"
+        )
     drill = drills[drill_id]
     drill.add(entry, time)
     if all(other is not record for other in drill.records):

@@ -29,6 +29,7 @@ from pytest_k8sha.fleet.undo import OutOfClusterUndo, Undo
 from pytest_k8sha.model import Impact, Run
 from pytest_k8sha.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.safety import journal
+from pytest_k8sha.settings import Settings
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.fleet.undo import Way, Ways
     from pytest_k8sha.providers.base import Progress
     from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
 
 LOCK_DEADLINE = 600.0
 """Seconds to wait for another `k8sha recover`."""
@@ -89,6 +89,11 @@ def recover(
             f"{settings.state} cannot be cleaned up ({error})", remedy="run it as the user whose folder that is"
         ) from error
     return [*done, *filter(None, halves)]
+
+
+def recover_run(folder: Path, registry: Registry, progress: Progress, handlers: Ways) -> Recovered:
+    """As `recover`, for one run."""
+    return _Recovery(folder, Settings.from_environment(), registry, progress, dry_run=False, ways=handlers).run()
 
 
 def sweep(

@@ -247,7 +247,19 @@ def from_file(path: Path, registry: Registry, models: Models | None = None) -> F
     if not documents or not isinstance(documents[0][0], dict):
         expected = FileProblem(str(path), 1, "", "a mapping with the key `clusters` is expected")
         raise FileProblems(problems or [expected])
-    data, lines = documents[0]
+    return from_document(path, *documents[0], registry, models, problems)
+
+
+def from_document(
+    path: Path,
+    data: dict[str, Any],
+    lines: Mapping[int, Mapping[Any, int]],
+    registry: Registry,
+    models: Models | None = None,
+    parse_problems: Iterable[FileProblem] = (),
+) -> FleetSpec:
+    """As `from_file`, for a parsed document of the file at ``path``."""
+    problems = list(parse_problems)
 
     def note(error: ValidationError, prefix: tuple[Any, ...], allowed: Iterable[str]) -> None:
         for mistake in error.errors():

@@ -39,6 +39,7 @@ from pytest_k8sha.plugin.options import MARKERS, add_options, named
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from pathlib import Path
 
 __all__ = [
     "_k8sha",
@@ -89,6 +90,20 @@ def pytest_configure(config: pytest.Config) -> None:
         from pytest_k8sha.plugin.activation import activate
 
         activate(config)
+
+
+def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
+    """A drill disrupts clusters, so neither ``pytest`` nor ``pytest .`` collects one: the file or a folder below the
+    working directory must be named."""
+    if not file_path.name.endswith((".drill.yaml", ".drill.yml")):
+        return None
+    start = parent.config.invocation_params.dir
+    paths = (path for path in (file_path, *file_path.parents) if not start.is_relative_to(path))
+    if not any(map(parent.session.isinitpath, paths)):
+        return None
+    from pytest_k8sha.plugin.drill_items import DrillFile
+
+    return DrillFile.from_parent(parent, path=file_path)
 
 
 @pytest.hookimpl(tryfirst=True)

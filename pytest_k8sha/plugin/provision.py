@@ -52,6 +52,8 @@ _UNKNOWN: dict[str, Any] = {
 def fleet(session: Session) -> Fleet:
     """The fleet as this process uses it. The process that owns the run makes it first, with progress shown."""
     folder = session.folder
+    if session.joined:
+        return _join(session, folder)
     if session.role != "worker" and not session.provided:
         with session.progress.during("making the clusters of the run"):
             if session.checks:
@@ -66,6 +68,16 @@ def fleet(session: Session) -> Fleet:
         return opened
     opened = _open(session, folder)
     _limit(session, opened)
+    return opened
+
+
+def _join(session: Session, folder: RunFolder) -> Fleet:
+    """The clusters of a drill. The first verify step that uses one makes its tenants."""
+    opened = _open(session, folder)
+    with FileLock(folder.path / "fleet.lock", timeout=LOCK_DEADLINE):
+        for name in session.names:
+            if Readiness.load(folder, name).problem:
+                session.save(Readiness.file(name), asdict(_ready(session, opened, name)))
     return opened
 
 

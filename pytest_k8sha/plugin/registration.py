@@ -128,7 +128,7 @@ class End:
 
         clean = False
         try:
-            if self.session.begun:
+            if self.session.begun and not self.session.joined:
                 self.results.before_end()
                 good = status in {pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED}
                 clean = provision.dismiss(self.session, failed=not good, patient=self.session.checks)

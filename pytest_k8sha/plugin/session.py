@@ -13,6 +13,7 @@ from pytest_k8sha import _files
 from pytest_k8sha.errors import FileProblem, FileProblems, Inconclusive, K8shaError, UsageError
 from pytest_k8sha.fleet.run import RunFolder
 from pytest_k8sha.fleet.spec import FleetSpec, from_file, from_options
+from pytest_k8sha.model import nonce
 from pytest_k8sha.plugin.options import Options
 from pytest_k8sha.settings import Settings
 
@@ -62,6 +63,8 @@ class Session:
         self._provisioner = provisioner
         self.options = Options.of(config)
         self.dry = bool(config.option.collectonly or getattr(config.option, "setupplan", False))
+        self.joined: Path | None = config.getoption("k8sha_join", None)
+        """The folder of the drill whose verify step this process is. The drill owns the clusters and the teardown."""
         self.leftovers: list[dict[str, str]] = []
         self.notes: list[str] = []
         """What the record says at its end besides."""
@@ -221,6 +224,8 @@ class Session:
             from pytest_k8sha.plugin.xdist_files import run_folder
 
             folder = RunFolder.join(run_folder(self.config), self.config.workerinput["workerid"])  # type: ignore[attr-defined]
+        elif self.joined:
+            folder = RunFolder.join(self.joined, nonce("verify"))
         else:
             folder = RunFolder.create(self.settings)
         self.begun = True

@@ -217,8 +217,8 @@ class Dead:
             (drill, "apiread"): None,
             (drill, "ConfigMapStore"): self,
             (drill, "availability"): nullcontext(self),
-            (drill, "_new_snapshot"): (drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1)), None),
-            (drill, "_restore"): [],
+            (drill, "new_snapshot"): (drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1)), None),
+            (drill, "restore_members"): [],
             (drill, "_look"): None,
         }
         for (where, name), answer in answers.items():

@@ -95,7 +95,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     workload = nonce("kept")
     canary.placed(cluster, namespace, workload, timeout=_WORK)
     before = {**workloads.ready(cluster), f"Deployment {namespace}/{workload}": workloads.Pods(1, 1)}
-    planned = _examined(cluster, plan, storage, plan.snapshot) if plan.snapshot else None
+    planned = restorable(cluster, plan, storage, plan.snapshot) if plan.snapshot else None
     uids = snapshot_time.uids(planned.content) if planned and plan.foreign else []
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
     nodes = {node["metadata"]["name"] for node in cluster.resource("v1", "Node").list()} if foreign else set()
@@ -112,7 +112,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
             with LedgerWriter(ledger, store, rate=_RATE) as writer:
                 _acknowledged(ledger, BEFORE)
                 restored_from, source = (
-                    (planned, None) if planned else _new_snapshot(cluster, plan, storage, gateways, folder)
+                    (planned, None) if planned else new_snapshot(cluster, plan, storage, gateways, folder)
                 )
                 _acknowledged(ledger, _count(ledger) + AFTER)
                 revision = max(gateway.revision for gateway in gateways)
@@ -121,7 +121,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
                 inject = Interval(fault.start, fault.end or fault.start)
                 began = _clock.now()
                 # Writes that hang end with their API server: they are not waited for before that.
-                members = _restore(cluster, plan, storage, gateways, restored_from, revision)
+                members = restore_members(cluster, plan, storage, gateways, restored_from, revision)
             with suppress(WaitTimeout):  # the samples tell that it did not serve again
                 probe.await_recovery(_WORK)
             outage = probe.outage()
@@ -176,17 +176,17 @@ def _count(ledger: Ledger) -> int:
     return sum(attempt.outcome is Outcome.OK for attempt in list(ledger.attempts.values()))
 
 
-def _new_snapshot(
+def new_snapshot(
     cluster: Cluster, plan: EtcdPlan, storage: Storage, gateways: list[Gateway], folder: Path
 ) -> tuple[ExaminedSnapshot, content.Difference]:
     """A new snapshot, and what its trial restore lacks of the source."""
     path = folder / f"{nonce('snapshot')}.db"
     snapshot.take(storage, path)
-    examined = _examined(cluster, plan, storage, path)
+    examined = restorable(cluster, plan, storage, path)
     return examined, content.compare(gateways[0].content(examined.revision), examined.content)
 
 
-def _examined(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -> ExaminedSnapshot:
+def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -> ExaminedSnapshot:
     """A snapshot that can be restored here. Raises `Inconclusive` for any other one."""
     examined = examine(storage.tools, path, _fresh(storage), cluster.guard.journal)
     if not examined.good:
@@ -234,7 +234,7 @@ def _lose(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
     return fault
 
 
-def _restore(
+def restore_members(
     cluster: Cluster, plan: EtcdPlan, storage: Storage, gateways: list[Gateway], source: ExaminedSnapshot, revision: int
 ) -> list[MemberAfter]:
     """Restores, and reads each member before anybody writes to it."""

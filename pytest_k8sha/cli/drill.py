@@ -1,0 +1,211 @@
+"""``k8sha drill``: check, run and write drills, and answer their questions."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.app import INTERRUPTED
+from pytest_k8sha.cli.drill_new import new
+from pytest_k8sha.errors import K8shaError, UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.drills.spec import Location, Step
+
+
+@click.group("drill", commands=[new])
+def drill() -> None:
+    """Check and run disaster drills (*.drill.yaml)."""
+
+
+def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
+    from pytest_k8sha.drills import files
+    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.settings import bundled
+
+    if not file.exists():
+        examples = {path.name.partition(".")[0]: path for path in bundled("fixtures", "drills").glob("*.drill.yaml")}
+        if str(file) not in examples:
+            raise UsageError("neither a file nor a bundled drill", value=str(file), allowed=examples)
+        file = examples[str(file)]
+    overrides = (
+        options.read_fleet(cluster, fleet and fleet.absolute(), Registry()).clusters if cluster or fleet else None
+    )
+    return files.load(file, overrides)
+
+
+@drill.command("check")
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@options.clusters
+@options.as_json
+@options.debug
+def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
+    """Report every mistake of a drill, its duration and its targets. Nothing is changed.
+
+    FILE is a path or the name of a bundled drill. On clusters that exist, the preflight of each experiment names the
+    pods, nodes or members that it would hit. Exit code 2 with mistakes, or when a preflight refuses.
+    """
+    from datetime import timedelta
+
+    from pytest_k8sha.drills.spec import step_id, walk
+
+    loaded = _load(file, cluster, fleet)
+    targets = _preflight(loaded)
+    rows = [
+        [step_id(location), step.name, step.kind, loaded.planned_step(location, step).cluster, action]
+        for location, step in walk(loaded.spec)
+        for action in [targets.get(location) or _action(loaded, location, step)]
+    ]
+    planned, longest = loaded.duration(longest=False), loaded.duration(longest=True)
+    if as_json:
+        actions = {row[0]: row[-1] for row in rows}
+        console.dump({"plan": loaded.plan().model_dump(), "actions": actions, "planned": planned, "longest": longest})
+        return
+    console.say(f"{loaded.name}: {loaded.spec.scenario.strip()}")
+    console.say(f"objectives: {', '.join(map(str, loaded.objectives.values())) or 'none'}")
+    console.say(f"abort: {loaded.abort or 'no condition'}")
+    for name, order in loaded.clusters.items():
+        console.say(
+            f"cluster {name}: {':'.join(filter(None, (order.provider, order.argument)))}, up to {loaded.ceiling(name)}"
+        )
+    console.table(["step", "name", "kind", "cluster", "what it hits or does"], rows)
+    usual, most = timedelta(seconds=round(planned)), timedelta(seconds=round(longest))
+    console.say(f"duration: {usual} by targets, holds and waits; {most} if every step uses its time-out")
+    console.say("no mistakes; nothing was changed")
+
+
+def _action(loaded: Drill, location: Location, step: Step) -> str:
+    import yaml
+
+    value: Any = step.model_dump(mode="json", by_alias=True, exclude_defaults=True)[step.kind]
+    if order := loaded.experiments.get(location):
+        selection = order.spec.choice.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        value = {order.title: selection.get("object", {}).get("spec", selection) or "all"}
+    elif step.apply:
+        value = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in loaded.manifests[location]]
+    elif step.parallel:
+        return ""
+    if isinstance(value, str):
+        return value
+    return yaml.safe_dump(value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6).strip()[
+        1:-1
+    ]
+
+
+def _preflight(loaded: Drill) -> dict[Location, str]:
+    """The targets of the experiments on existing clusters. Raises `UsageError` with every refusal."""
+    import tempfile
+
+    from pytest_k8sha.chaos.engines.registry import engine_for
+    from pytest_k8sha.chaos.experiment import Experiment
+    from pytest_k8sha.cli.existing_clusters import opened
+    from pytest_k8sha.drills.spec import step_id, walk
+    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
+    from pytest_k8sha.fleet.spec import FleetSpec
+    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.settings import Settings
+
+    settings, registry, targets, refusals = Settings.from_environment(), Registry(), {}, []
+    provisioner = ClusterProvisioner(settings, registry, console.note)
+    with tempfile.TemporaryDirectory(prefix="k8sha-") as private:
+        for name, order in loaded.clusters.items():
+            cluster = opened(settings, registry, name, order, Path(private))
+            if (
+                not cluster
+                or not provisioner.alive(cluster.state)
+                or provisioner.unlike(FleetSpec(clusters={name: order}))
+            ):
+                continue
+            cluster.ceiling = loaded.ceiling(name)  # for the preflight; the guard still lets only reads through
+            cluster.client.get("/version")
+            changed = bool(order.apply)
+            for location, step in walk(loaded.spec):
+                experiment = loaded.experiments.get(location)
+                try:
+                    if experiment and loaded.cluster_name(step.cluster) == name:
+                        plan = Experiment(cluster, experiment, engine_for(cluster, experiment)).preflight()
+                        targets[location] = "; ".join([f"{experiment.title}: {plan.names}", *plan.notes.values()])
+                except (UsageError, NotEvaluated) as error:
+                    targets[location] = f"refused unless earlier steps change the cluster: {error}"
+                    refusals += [] if changed else [f"{loaded.path}: step {step_id(location)}: {error}"]
+                changed |= location[0] != "steady_state" and step.kind in {"apply", "restore", "command", "switch"}
+    if refusals:
+        raise UsageError("\n".join(refusals))
+    return targets
+
+
+@drill.command("run")
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@options.clusters
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    default="k8sha-out",
+    show_default=True,
+    help="Each run gets a folder in OUT/drills, with its record and report.",
+)
+@click.option("--resume", is_flag=True, help="Take back the killed run of this drill, and continue its record.")
+@options.as_json
+@options.debug
+def run(file: Path, cluster: tuple[str, ...], fleet: Path | None, out: Path, *, resume: bool, as_json: bool) -> None:
+    """Run a drill, with a live view on a terminal. Ctrl-C aborts it and takes it back.
+
+    FILE is a path or the name of a bundled drill, such as lost-node. --cluster and --fleet replace the drill's
+    clusters of the same names. Exit code: 0 passed, 1 failed or inconclusive, 2 mistakes in the input, 3 environment,
+    130 interrupted.
+    """
+    from pytest_k8sha.cli.drill_view import View
+    from pytest_k8sha.drills.checkpoint import Checkpoint
+    from pytest_k8sha.drills.conclusion import describe
+    from pytest_k8sha.errors import Inconclusive
+    from pytest_k8sha.model import Verdict
+
+    loaded = _load(file, cluster, fleet)
+    if not Checkpoint.of(loaded.path):  # else the faults of that run are still there
+        _preflight(loaded)
+    with View(loaded, out) as runner:
+        result = runner.run(resume=resume)
+    folder = result.records[0].path.parent
+    if as_json:
+        objectives = {name: objective.model_dump() for name, objective in result.objectives.items()}
+        console.dump({"drill": result.id, "folder": folder, **result.end.model_dump(), "objectives": objectives})
+    else:
+        console.say(f"{loaded.name}: {result.verdict}" + (f": {result.end.reason}" if result.end.reason else ""))
+        for objective in result.objectives.values():
+            console.say(f"  {objective.verdict}: {describe(objective)}")
+        for leftover in result.end.leftovers:
+            console.say(f"  remains: {leftover}")
+        console.say(f"evidence: k8sha evidence pack {folder} --key KEY")
+    code = int(result.verdict is not Verdict.PASSED)
+    if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
+        code = runner.error.exit_code
+    click.get_current_context().exit(INTERRUPTED if code and runner.interrupted.is_set() else code)
+
+
+@drill.command("answer")
+@click.argument("text", required=False)
+@click.option("--name", default="", help="The person who answers.")
+@click.option("--step", default="", metavar="[DRILL/]ID", help="The step, where several questions are open.")
+@options.debug
+def answer(text: str | None, name: str, step: str) -> None:
+    """Answer a manual step of a drill that runs on this machine. Without TEXT, list the open questions."""
+    from pytest_k8sha.drills.checkpoint import Checkpoint
+
+    running = [checkpoint for checkpoint in Checkpoint.all() if checkpoint.owner.alive]
+    questions = {f"{c.name}/{question.step}": (c, question) for c in running for question in c.questions()}
+    if text is None:
+        console.say("\n".join(f"{key}: {q.text}" for key, (_, q) in questions.items()) or "no question is open")
+        return
+    if not questions:
+        raise UsageError("no question is open")
+    matches = [(c, question) for key, (c, question) in questions.items() if step in {"", key, question.step}]
+    if len(matches) != 1:
+        raise UsageError("--step must name one open question", value=step or None, allowed=questions)
+    checkpoint, question = matches[0]
+    checkpoint.answer(question, text, name)
+    console.say(f"answered: {question.text}")

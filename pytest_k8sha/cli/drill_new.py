@@ -1,0 +1,88 @@
+"""``k8sha drill new``: a first drill from five answers, made from the bundled drill of the scenario."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from pytest_k8sha import _durations
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.errors import EnvironmentFailure, UsageError
+
+SCENARIOS = ("lost-pod", "lost-node", "lost-zone", "lost-etcd-member", "lost-quorum", "namespace-restore", "tabletop")
+
+
+def _rto_or_bia(_: click.Context, __: click.Parameter, value: str) -> str:
+    if not _durations.seconds(value) and not Path(value).is_file():
+        raise click.BadParameter(f"{value!r} is neither a duration with a unit, such as 90s or 5m, nor a file")
+    return value
+
+
+def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
+    if value.casefold().split() == ctx.params.get("operator", "").casefold().split():
+        raise click.BadParameter("the approver must be another person than the operator")
+    return value
+
+
+@click.command("new")
+@click.argument("file", required=False, type=click.Path(path_type=Path, dir_okay=False))
+@click.option(
+    "--scenario", prompt="What happens", type=click.Choice(SCENARIOS), default="lost-pod", help="The scenario."
+)
+@click.option("--service", prompt="Which business service is it about", help="The business service.")
+@click.option(
+    "--rto",
+    prompt="How soon must it be back (a duration, or the BIA file that says so)",
+    default="2m",
+    callback=_rto_or_bia,
+    help="The recovery time objective, or a BIA file.",
+)
+@click.option("--operator", prompt="Who runs the drill", help="The person who runs the drill.")
+@click.option("--approver", prompt="Who approves it", callback=_approver, help="The person who approves it.")
+@options.debug
+def new(file: Path | None, scenario: str, service: str, rto: str, operator: str, approver: str) -> None:
+    """Ask five questions and write a drill that runs as it is, on clusters of this machine.
+
+    FILE is drills/SCENARIO.drill.yaml by default. An option answers its question.
+    """
+    import os
+    import shutil
+
+    from ruamel.yaml import YAML
+    from ruamel.yaml.scalarstring import DoubleQuotedScalarString as Quoted
+
+    from pytest_k8sha import _files
+    from pytest_k8sha.drills import files
+    from pytest_k8sha.settings import bundled
+
+    file = file or Path("drills", f"{scenario}.drill.yaml")
+    if file.exists():
+        raise UsageError("the file exists", value=str(file), remedy="name another one: k8sha drill new FILE")
+    yaml, template = YAML(), bundled("fixtures", "drills", f"{scenario}.drill.yaml").read_text(encoding="utf-8")
+    yaml.width, yaml.preserve_quotes = 1000, True
+    document = yaml.load(template)
+    document["service"] = Quoted(service)
+    document["people"] = {"operator": Quoted(operator), "approver": Quoted(approver)}
+    objectives = document.get("objectives", {})
+    if _durations.seconds(rto):
+        objectives["rto"] = rto
+    else:
+        document.insert(list(document).index("service") + 1, "bia", os.path.relpath(rto, file.parent))
+        objectives.pop("rto", None)
+        if objectives.pop("rpo", None) is None:
+            objectives["rpo"] = "excluded"
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        if "shop.yaml" in template and not file.with_name("shop.yaml").exists():
+            shutil.copyfile(bundled("fixtures", "drills", "shop.yaml"), file.with_name("shop.yaml"))
+        with _files.replacing(file, mode=0o644) as draft:
+            yaml.dump(document, draft)
+            files.load(file, copy_of_file=draft)
+    except OSError as error:
+        raise EnvironmentFailure(f"{file} cannot be written: {error.strerror}") from error
+    console.say(f"wrote {file}\nnext: k8sha drill check {file}\nthen: k8sha drill run {file}")
+    if "clusters" in document:
+        console.say(
+            "It rehearses on local clusters. To drill your service, change `clusters`, `probe` and the targets."
+        )

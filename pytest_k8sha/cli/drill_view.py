@@ -1,0 +1,178 @@
+"""What `k8sha drill run` shows: a live view on a terminal, plain lines elsewhere."""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+import select
+import sys
+import termios
+import tty
+from contextlib import ExitStack, suppress
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from rich.console import Console, Group
+from rich.live import Live
+from rich.panel import Panel
+from rich.table import Table
+from rich.text import Text
+
+from pytest_k8sha import _clock
+from pytest_k8sha.cli import console
+from pytest_k8sha.cli.chaos_view import sparkline
+from pytest_k8sha.drills.runner import Runner
+from pytest_k8sha.errors import UsageError
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.probes.polling import Poller
+from pytest_k8sha.probes.sample import Outcome
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from rich.console import RenderableType
+
+    from pytest_k8sha.drills.checkpoint import Question
+    from pytest_k8sha.drills.context import Context
+    from pytest_k8sha.drills.drill import Drill
+
+ROWS = 8
+MARKS = {Verdict.PASSED: ("✓", "green"), Verdict.FAILED: ("✗", "red"), Verdict.INCONCLUSIVE: ("?", "yellow")}
+
+
+class Keyboard(Poller):
+    """Takes the answer to the first open question from the terminal, and then the name of the person."""
+
+    def __init__(self, runner: Runner) -> None:
+        super().__init__("keyboard")
+        self._runner, self._decoder = runner, codecs.getincrementaldecoder("utf-8")("ignore")
+        self._question: Question | None = None
+        self.line = self.answer = self.error = ""
+
+    def look(self) -> float:
+        with suppress(OSError):  # the terminal may be gone
+            typed = os.read(sys.stdin.fileno(), 4096) if select.select([sys.stdin], [], [], 0)[0] else b""
+            for key in re.sub(r"\x1b[\[O][0-9;]*.", "", self._decoder.decode(typed)) or [""]:
+                self._press(key)
+        return 0.05
+
+    def _press(self, key: str) -> None:
+        context = self._runner.context
+        question = next(iter(context.checkpoint.questions()), None) if context else None
+        if question != self._question:  # what was typed for one question never answers another
+            self._question, self.line, self.answer, self.error = question, "", "", ""
+        if context is None or question is None:
+            return
+        if key not in {"\r", "\n"}:
+            self.line = self.line[:-1] if key in {"\x7f", "\b"} else self.line + key * key.isprintable()
+        elif not self.answer:
+            self.answer, self.line = self.line.strip(), ""
+        else:
+            try:
+                context.checkpoint.answer(question, self.answer, self.line)
+            except UsageError as error:
+                self.error, self.line = str(error), ""
+
+
+class View:
+    """A context manager that gives the runner of the drill."""
+
+    def __init__(self, drill: Drill, out: Path) -> None:
+        self._runner = Runner(drill, out, self._log)
+        self._console = Console(stderr=True, highlight=False) if sys.stderr.isatty() else None
+        self._keyboard: Keyboard | None = None
+        self._clock, self._stack = _clock.Deadline(0), ExitStack()
+
+    def __enter__(self) -> Runner:
+        if self._console:
+            self._stack.enter_context(Live(get_renderable=self.render, console=self._console, refresh_per_second=4))
+            if sys.stdin.isatty():
+                self._stack.callback(termios.tcsetattr, sys.stdin, termios.TCSAFLUSH, termios.tcgetattr(sys.stdin))
+                tty.setcbreak(sys.stdin.fileno())
+                self._keyboard = self._stack.enter_context(Keyboard(self._runner))
+        return self._runner
+
+    def __exit__(self, *_: object) -> None:
+        with suppress(OSError, termios.error):  # the terminal may be gone
+            self._stack.close()
+
+    def _log(self, text: str) -> None:
+        line = f"{self._clock.spent:7.1f} s  {text}"
+        self._console.print(Text(line, "dim"), soft_wrap=True) if self._console else console.note(line)
+
+    def render(self) -> RenderableType:
+        drill, context = self._runner.drill, self._runner.context
+        parts: list[RenderableType] = [Text(drill.spec.scenario.strip())]
+        if context:
+            parts += [*_tiles(context), _steps(context), *self._manual_step(context)]
+        footer = "aborting: the drill is being taken back" if self._runner.interrupted.is_set() else "Ctrl-C aborts"
+        if context and context.recorder.result.ended:
+            footer = str(context.recorder.result.verdict)
+        return Panel(Group(*parts), title=Text(f"{drill.name} · {_time(self._clock.spent)}", "bold"), subtitle=footer)
+
+    def _manual_step(self, context: Context) -> list[RenderableType]:
+        for question in context.checkpoint.questions():
+            prompt = f"k8sha drill answer TEXT --name NAME --step {question.step}"
+            if keyboard := self._keyboard:
+                label = f"{keyboard.answer}\nyour name" if keyboard.answer else "answer"
+                prompt = f"{label}> {keyboard.line}█\n{keyboard.error}".rstrip()
+            hint = f" ('{question.expect}' continues)" if question.expect else ""
+            title = Text(f"question {question.step} to {question.person or 'the team'}")
+            return [Panel(Text.assemble((question.text, "bold"), hint, "\n", prompt), title=title, style="yellow")]
+        upcoming = [step for step in list(context.recorder.result.steps.values()) if step.question and not step.started]
+        return [Text(f"next manual step: {step.id} {step.question}", "yellow") for step in upcoming[:1]]
+
+
+def _time(seconds: float) -> str:
+    return str(timedelta(seconds=int(seconds)))
+
+
+def _tiles(context: Context) -> list[RenderableType]:
+    """Time since the fault, what is left of the RTO, and what users get now."""
+    monitor, now = context.monitor, _clock.now()
+    if not monitor.sources:
+        return []
+    series = [source.samples() for source in monitor.sources]
+    tiles = {"since the fault": (_time(now - context.fault.start) if context.fault else "no fault yet", "default")}
+    if rto := context.drill.objectives.get("rto"):
+        used = max((r.hi if r.bounded else now - fault.start for fault, r in monitor.recoveries()), default=0.0)
+        left = rto.limit - used
+        tiles[f"RTO {_time(rto.limit)}"] = (
+            (f"{_time(left)} left", "green") if left >= 0 else (f"{_time(-left)} over", "red")
+        )
+    recent = [s.ok for samples in series for s in samples if s.outcome is not Outcome.MISSED and s.done > now - 3]
+    if not recent:
+        tiles["users"] = ("no data", "yellow")
+    elif all(recent):
+        tiles["users"] = ("UP", "green")
+    else:
+        tiles["users"] = (f"{recent.count(False) / len(recent):.0%} FAIL" if any(recent) else "DOWN", "red")
+    grid = Table.grid(expand=True)
+    for _ in tiles:
+        grid.add_column(ratio=1)
+    grid.add_row(
+        *(
+            Panel(Text(text, "bold", justify="center"), title=title, style=colour)
+            for title, (text, colour) in tiles.items()
+        )
+    )
+    lines = (
+        f"{sparkline(samples, now)} {source.name}" for source, samples in zip(monitor.sources, series, strict=False)
+    )
+    return [grid, *(Text(line, no_wrap=True, overflow="ellipsis") for line in lines)]
+
+
+def _steps(context: Context) -> Table:
+    """The steps around the current one."""
+    steps = list(context.recorder.result.steps.values())
+    current = max((index for index, step in enumerate(steps) if step.started), default=0)
+    first = max(0, min(current - ROWS // 2, len(steps) - ROWS))
+    table = Table("", "step", "", "time", "target", box=None, pad_edge=False)
+    for step in steps[first : first + ROWS]:
+        (mark, style), seconds = MARKS.get(step.verdict, ("", "dim")), step.duration
+        if step.started and seconds is None:
+            mark, style, seconds = "▶", "bold", (context.recorder.wall() - step.started).total_seconds()
+        times = ("" if value is None else _time(value) for value in (seconds, step.target))
+        table.add_row(mark, step.id, Text(step.name), *times, style=style)
+    return table

@@ -1,0 +1,1 @@
+"""Drills: ``*.drill.yaml`` read, checked, run, recorded and recovered."""

@@ -1,0 +1,145 @@
+"""The steps snapshot and restore."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from hashlib import file_digest, sha256
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.backup.etcd import drill as etcd
+from pytest_k8sha.backup.etcd.gateway import Gateway
+from pytest_k8sha.backup.manifests import backup as manifests
+from pytest_k8sha.backup.manifests import completeness
+from pytest_k8sha.backup.manifests.restore import restore as restore_manifests
+from pytest_k8sha.backup.plan import EtcdPlan
+from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.monitor import UNKNOWN
+from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.kube import normalize
+from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.probes.outage import Fault
+
+if TYPE_CHECKING:
+    from pytest_k8sha.backup.etcd.drill_result import ExaminedSnapshot
+    from pytest_k8sha.drills.context import Context
+    from pytest_k8sha.drills.spec import Restore, Snapshot, Step
+    from pytest_k8sha.fleet.cluster import Cluster
+
+
+@dataclass(frozen=True)
+class _Backup:
+    """``period`` is when it was taken, where that is known."""
+
+    content: ExaminedSnapshot | manifests.Backup
+    period: tuple[datetime, datetime] | None = None
+
+    @property
+    def details(self) -> dict[str, object]:
+        if isinstance(self.content, manifests.Backup):
+            digest = sha256(json.dumps(self.content.digests, sort_keys=True).encode())
+        else:
+            with self.content.path.open("rb") as file:
+                digest = file_digest(file, sha256)
+        started = {"backup started": self.period[0].isoformat(timespec="seconds")} if self.period else {}
+        return {"backup": self.content.path.name, "sha256": digest.hexdigest(), **started}
+
+
+class Backups:
+    """The snapshots of a drill. They hold every Secret, so they stay in the run's private folder and go with it."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._snapshots: dict[str, _Backup] = {}
+
+    def snapshot(self, step: Step, snapshot: Snapshot) -> Outcome:
+        cluster, start = self._context.environment.cluster(step.cluster), self._context.recorder.wall()
+        content: ExaminedSnapshot | manifests.Backup
+        if snapshot.of == "etcd":
+            gateways = Gateway.all_of(cluster.storage.access)
+            content, difference = etcd.new_snapshot(cluster, EtcdPlan(), cluster.storage, gateways, cluster.private)
+            if difference:
+                return Outcome(f"a trial restore of the snapshot differs from etcd: {difference}", Verdict.FAILED)
+            summary = f"{len(content.content)} keys at revision {content.revision}; a trial restore has them all"
+        else:
+            content = manifests.make(cluster, cluster.private / nonce("backup"))
+            summary = f"{len(content.objects)} objects"
+        backup = self._snapshots[snapshot.name] = _Backup(content, (start, self._context.recorder.wall()))
+        return Outcome(summary, details=backup.details)
+
+    def restore(self, step: Step, source: Restore) -> Outcome:
+        context = self._context
+        cluster = context.environment.cluster(step.cluster)
+        backup, fault = self._read(cluster, source), Fault(step.name, _clock.now(), _clock.now())
+        if context.armed:
+            context.monitor.faults.append(fault)
+            context.fault = context.fault or fault
+        if isinstance(backup.content, manifests.Backup):
+            outcome = _restore_manifests(cluster, backup.content, step.namespace)
+        else:
+            outcome = self._restore_etcd(cluster, backup.content)
+        if context.armed and context.fault and context.monitor.writes is None and outcome.verdict is Verdict.PASSED:
+            context.monitor.data_losses.append(self._age(backup, context.fault))
+            context.recorder.event("data complete", outcome.summary)
+        return replace(outcome, details=backup.details | outcome.details)
+
+    def _read(self, cluster: Cluster, source: Restore) -> _Backup:
+        folder = self._context.drill.path.parent
+        if source.etcd:
+            path = folder / source.etcd
+            return _Backup(etcd.restorable(cluster, EtcdPlan(snapshot=path), cluster.storage, path))
+        if source.manifests:
+            backup = manifests.read(folder / source.manifests)
+            if not backup.about:
+                return _Backup(backup)
+            about = manifests.About.model_validate(backup.about)
+            return _Backup(backup, (about.started, about.completed + timedelta(seconds=1)))  # in whole seconds
+        if source.snapshot not in self._snapshots:
+            raise Inconclusive("this run has not taken the snapshot", value=source.snapshot)
+        return self._snapshots[source.snapshot]
+
+    def _age(self, backup: _Backup, fault: Fault) -> tuple[Interval, str]:
+        if backup.period is None:
+            return UNKNOWN, "the backup does not say when it was taken"
+        start, end = (self._context.recorder.wall(moment) for moment in (fault.start, fault.end or fault.start))
+        age = Interval((start - backup.period[1]).total_seconds(), (end - backup.period[0]).total_seconds())
+        if age.hi < 0:
+            return UNKNOWN, "the backup was taken after the fault"
+        return age.at_least(0.0), "age of the backup at the fault"
+
+    def _restore_etcd(self, cluster: Cluster, snapshot: ExaminedSnapshot) -> Outcome:
+        for experiment in self._context.experiments:
+            if experiment.cluster is cluster and experiment.order.spec.members:
+                experiment.over()  # the restore replaces the lost members
+        gateways = Gateway.all_of(cluster.storage.access)
+        members = etcd.restore_members(cluster, EtcdPlan(), cluster.storage, gateways, snapshot, snapshot.revision)
+        if differences := [f"{member.name}: {member.difference}" for member in members if member.difference]:
+            return Outcome(f"etcd differs from the snapshot: {'; '.join(differences)}", Verdict.FAILED)
+        return Outcome(f"each of {len(members)} members has all {len(snapshot.content)} keys of the snapshot")
+
+
+def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: str) -> Outcome:
+    objects = {
+        key: obj
+        for key, obj in backup.objects.items()
+        if namespace in {"", key.name if key.kind == "Namespace" else key.namespace} and not normalize.skipped(obj)
+    }
+    if not objects:
+        return Outcome(f"the backup holds no object of {namespace or 'any namespace'}", Verdict.FAILED)
+    if cluster.guard.journal:  # the cluster outlives the drill, which removes the objects that carry its label
+        existing, _ = manifests.inventory(cluster)
+        objects = {key: obj if key in existing else cluster.guard.stamp(obj) for key, obj in objects.items()}
+    restored = restore_manifests(replace(backup, objects=objects), cluster)
+    comparison = completeness.compare(objects, *manifests.inventory(cluster))
+    comparison.doubt(restored.unanswered)
+    counts, classes = comparison.counts, completeness.Class
+    summary = f"{counts[classes.EQUAL]} of {len(objects)} objects are restored and equal"
+    details = {str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)}
+    for name in completeness.FAILING:
+        for key, reason in comparison.of(name).items():
+            verdict = Verdict.INCONCLUSIVE if name is classes.UNKNOWN else Verdict.FAILED
+            return Outcome(f"{summary}; {key} is {name}: {restored.refused.get(key, reason)}", verdict, details)
+    return Outcome(summary, details=details)

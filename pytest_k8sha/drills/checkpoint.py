@@ -1,0 +1,115 @@
+"""What a running drill keeps in the state folder: enough to recover it after a kill, and its open questions."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from pydantic import BaseModel
+
+from pytest_k8sha import _files
+from pytest_k8sha._process import ProcessId
+from pytest_k8sha.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.settings import Settings
+
+
+class Question(BaseModel):
+    """An open manual step. ``person`` is the only one who may answer, where the step names a role."""
+
+    step: str
+    text: str
+    person: str = ""
+    expect: str = ""
+
+
+class Answer(BaseModel):
+    """The answer to a `Question`."""
+
+    text: str
+    name: str
+
+
+class Checkpoint(BaseModel):
+    """``out`` is the folder of the record, ``run`` that of the journal; ``rollbacks`` are the ids of the started steps
+    whose rollback has not run; ``overrides`` are the clusters as they were ordered, as JSON by name."""
+
+    id: str
+    name: str
+    file: Path
+    out: Path
+    run: Path
+    owner: ProcessId
+    overrides: dict[str, str] = {}
+    rollbacks: list[str] = []
+
+    @classmethod
+    def all(cls) -> list[Checkpoint]:
+        """Of the drills that run or were killed, oldest first."""
+        checkpoints = []
+        for path in sorted(_root().glob("*/checkpoint.json")):
+            with suppress(FileNotFoundError):  # the drill has just ended
+                checkpoints.append(cls.model_validate_json(path.read_bytes()))
+        return checkpoints
+
+    @classmethod
+    def of(cls, file: Path) -> Checkpoint | None:
+        return next((checkpoint for checkpoint in cls.all() if checkpoint.file == file), None)
+
+    @property
+    def folder(self) -> Path:
+        return _root() / self.id
+
+    @property
+    def source(self) -> Path:
+        """A copy of the drill file as it was at the start."""
+        return self.folder / "drill.yaml"
+
+    def save(self, source: bytes | None = None) -> None:
+        try:
+            self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if source is not None:
+                _files.write(self.source, source, durable=True)
+            _files.write(self.folder / "checkpoint.json", self.model_dump_json(), durable=True)
+        except OSError as error:
+            raise EnvironmentFailure(f"{self.folder} cannot be written: {error.strerror}") from error
+
+    def delete(self) -> None:
+        (self.folder / "checkpoint.json").unlink(missing_ok=True)
+        shutil.rmtree(self.folder, ignore_errors=True)
+
+    def ask(self, question: Question) -> None:
+        self.withdraw(question)
+        _files.write(self.folder / f"{question.step}.question", question.model_dump_json())
+
+    def withdraw(self, question: Question) -> None:
+        for suffix in ("question", "answer"):
+            (self.folder / f"{question.step}.{suffix}").unlink(missing_ok=True)
+
+    def questions(self) -> list[Question]:
+        """Those without an answer."""
+        questions = []
+        for path in sorted(self.folder.glob("*.question")):
+            with suppress(FileNotFoundError):  # it has just been answered
+                if not path.with_suffix(".answer").exists():
+                    questions.append(Question.model_validate_json(path.read_bytes()))
+        return questions
+
+    def answer(self, question: Question, text: str, name: str) -> None:
+        """Raises `UsageError` for an empty answer, and for another person than the one who is asked."""
+        if not text.strip() or not name.strip():
+            raise UsageError("an answer needs a text and a name")
+        if question.person and name.casefold().split() != question.person.casefold().split():
+            raise UsageError(
+                f"step {question.step} is another person's question", value=name, allowed=[question.person]
+            )
+        answer = Answer(text=text.strip(), name=question.person or name.strip())
+        _files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
+
+    def answer_to(self, question: Question) -> Answer | None:
+        path = self.folder / f"{question.step}.answer"
+        return Answer.model_validate_json(path.read_bytes()) if path.exists() else None
+
+
+def _root() -> Path:
+    return Settings.from_environment().state / "drills"

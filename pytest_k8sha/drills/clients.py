@@ -1,0 +1,187 @@
+"""The clients that stand for a drill's users: its probe and its ledger, each a source of samples."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.errors import ApiError, Inconclusive, K8shaError
+from pytest_k8sha.fleet import undo
+from pytest_k8sha.fleet.undo_names import BOOK
+from pytest_k8sha.kube import selectors
+from pytest_k8sha.model import nonce
+from pytest_k8sha.probes import writes
+from pytest_k8sha.probes.api import apiread
+from pytest_k8sha.probes.availability import availability
+from pytest_k8sha.probes.ledger import Ledger
+from pytest_k8sha.probes.polling import Poller
+from pytest_k8sha.probes.sample import Outcome, Sample
+from pytest_k8sha.probes.stores import ConfigMapStore, HttpStore
+from pytest_k8sha.probes.target import Target
+from pytest_k8sha.probes.writer import LedgerWriter
+from pytest_k8sha.workloads.model import is_serving
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextlib import ExitStack
+
+    from pytest_k8sha.backup.databases.base import System
+    from pytest_k8sha.drills import spec
+    from pytest_k8sha.drills.environment import Environment
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.probes.interval import Interval
+    from pytest_k8sha.probes.loss import Loss
+    from pytest_k8sha.probes.writer import Writer
+
+
+@dataclass(frozen=True)
+class Source:
+    """``name`` says what is measured; ``timeout`` is that of a request."""
+
+    name: str
+    samples: Callable[[], list[Sample]]
+    timeout: float
+
+
+class ReadinessPoller(Poller):
+    """Whether a workload has all replicas ready on any of the clusters. Pods on a node that the drill has stopped do
+    not count, although Kubernetes reports them as ready until it notices the loss."""
+
+    def __init__(self, probe: spec.Probe, environment: Environment) -> None:
+        super().__init__("readiness")
+        self._probe, self._environment = probe, environment
+        self.samples: list[Sample] = []
+
+    def look(self) -> float:
+        sent, outcome, instance = _clock.now(), Outcome.MISSED, ""
+        for name, cluster in self._environment.clusters.items():
+            if self._probe.cluster in {"", name} and not instance:
+                with suppress(K8shaError):  # an API that does not answer says nothing about the pods
+                    outcome, instance = (Outcome.OK, name) if self._is_ready(cluster) else (Outcome.ERROR, "")
+        self.samples.append(Sample(len(self.samples), sent, sent, _clock.now(), outcome, instance=instance))
+        return max(0.0, sent + 1 / self._probe.rate - _clock.now())
+
+    def _is_ready(self, cluster: Cluster) -> bool:
+        (kind, name), timeout = self._probe.ready.split("/"), self._probe.timeout
+        namespace = f"v1/namespaces/{self._probe.namespace or 'default'}"
+        try:
+            workload = cluster.client.request("GET", f"/apis/apps/{namespace}/{kind}s/{name}", timeout=timeout)["spec"]
+        except ApiError as error:
+            if error.status == 404:
+                return False
+            raise
+        labels = workload["selector"].get("matchLabels") or {}
+        query = {"labelSelector": ",".join(f"{key}={value}" for key, value in labels.items())}
+        pods = cluster.client.request("GET", f"/api/{namespace}/pods", query=query, timeout=timeout)["items"]
+        pods = [pod for pod in pods if selectors.selects(workload["selector"], pod["metadata"].get("labels") or {})]
+        stopped = self._environment.stopped_nodes
+        ready = [pod for pod in pods if is_serving(pod) and (cluster.name, pod["spec"].get("nodeName")) not in stopped]
+        return len(ready) >= max(1, int(workload["replicas"]))
+
+
+def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -> Source:
+    if probe.ready:
+        poller = stack.enter_context(ReadinessPoller(probe, environment))
+        return Source(f"readiness of all replicas of {probe.ready}", poller.samples.copy, probe.timeout)
+    if probe.api:
+        target = apiread(environment.cluster(probe.cluster))
+    elif probe.inside:
+        from pytest_k8sha.probes.pod_target import inside
+
+        target = inside(environment.cluster(probe.cluster), probe.url, expect=probe.expect, namespace=probe.namespace)
+    else:
+        target = Target(probe.url, expect=probe.expect, fresh=True)
+    running = availability(target, rate=probe.rate, timeout=probe.timeout, journal=environment.folder.journal)
+    return Source(f"requests to {target.name}", stack.enter_context(running).samples, probe.timeout)
+
+
+class LeaderStore:
+    """Writes to the member of a database that takes writes, as a client with a list of hosts does."""
+
+    def __init__(self, system: System, stack: ExitStack) -> None:
+        self._system, self._table = system, nonce("k8sha").replace("-", "_")
+        stack.callback(system.clear)
+        system.prepare([self._table])
+        self._seats = [system.seat(member, self._table) for member in system.members()]
+        for seat in self._seats:
+            stack.callback(seat.close)
+
+    def write(self, seq: int, payload: bytes) -> writes.Outcome:
+        for seat in self._seats.copy():
+            outcome = seat.store.write(seq, payload)
+            if outcome is not writes.Outcome.OK:
+                self._seats.append(self._seats.pop(0))
+            if outcome is not writes.Outcome.FAIL:  # only a refused write may be sent again
+                return outcome
+        return writes.Outcome.FAIL
+
+    def read(self) -> list[writes.Record]:
+        return self._system.read(self._table)
+
+
+@dataclass
+class Writes:
+    """The ledger of a drill while it is written."""
+
+    name: str
+    ledger: Ledger
+    store: Writer
+    _lost: set[int] = field(default_factory=set)
+
+    def samples(self) -> list[Sample]:
+        return [
+            Sample(
+                a.seq, a.invoked, a.invoked, a.settled, Outcome.OK if a.outcome is writes.Outcome.OK else Outcome.ERROR
+            )
+            for a in list(self.ledger.attempts.values())
+            if a.settled is not None
+        ]
+
+    def compare(self, inject: Interval) -> Loss:
+        """The writes that were lost since the last comparison. Raises `K8shaError` when the store cannot be read."""
+        settled = {sample.k for sample in self.samples()} - self._lost
+        records = eventually(self.store.read, what="the writes are read back", accept=lambda _: True)
+        attempts = [
+            attempt if attempt.seq in settled else replace(attempt, outcome=writes.Outcome.INFO)
+            for attempt in list(self.ledger.attempts.values())
+        ]
+        ledger = Ledger(self.ledger.path, self.ledger.writer, attempts, boot=self.ledger.boot)
+        loss = ledger.compare(records, inject=inject)
+        self._lost.update(loss.lost)
+        return loss
+
+
+def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStack) -> Writes:
+    name, store = _store(options, environment, stack)
+    ledger = Ledger.open(environment.folder.private / f"{nonce('ledger')}.jsonl")
+    stack.callback(ledger.close)
+    threads = 1 if options.database else min(64, int(options.rate * options.timeout) + 2)
+    stack.enter_context(LedgerWriter(ledger, store, rate=options.rate, threads=threads))
+    return Writes(f"writes to {name}", ledger, store)
+
+
+def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> tuple[str, Writer]:
+    if options.api:
+        cluster = environment.cluster(options.cluster)
+        namespace = cluster.create_namespace("k8sha-drill")
+        return f"the API of {cluster.name}", ConfigMapStore(cluster.client, namespace, timeout=options.timeout)
+    if options.database:
+        from pytest_k8sha.backup.databases.postgres import PostgresPlug
+
+        namespace = options.namespace or "default"
+        systems = PostgresPlug().find(environment.cluster(options.cluster), [namespace])
+        if len(systems) != 1:
+            raise Inconclusive(f"the ledger needs one PostgreSQL cluster in {namespace}, and there are {len(systems)}")
+        return str(systems[0]), LeaderStore(systems[0], stack)
+    from pytest_k8sha.failover.drills.traffic import forget
+
+    service = options.url or environment.failover.plan.service.url
+    url = f"{service.rstrip('/')}/{nonce('drill')}"
+    if environment.clusters and environment.drill.spec.failover != "example":
+        cluster = next(iter(environment.clusters.values()))
+        undo.begin(cluster, "the writes of the drill's ledger", way={"of": BOOK, "url": url})
+    stack.callback(forget, url, 10.0)
+    return Target(service).name, HttpStore(url, timeout=options.timeout)

@@ -1,0 +1,101 @@
+"""From what a drill measured to its objectives, timeline, findings and verdict."""
+
+from __future__ import annotations
+
+import json
+import math
+from datetime import timedelta
+from typing import TYPE_CHECKING, Literal
+
+from pytest_k8sha.continuity.drill_record import End, Finding
+from pytest_k8sha.model import Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from pytest_k8sha.continuity.drill_record import DrillResult, Objective, Status
+    from pytest_k8sha.drills.context import Context
+
+DUE_DAYS = {"high": 30, "medium": 60, "low": 90}
+
+
+def record_measurements(context: Context, *, complete: bool) -> None:
+    """A drill that did not run all its steps can miss an objective, and cannot meet one."""
+    monitor, recorder = context.monitor, context.recorder
+    has_alarm = any(step.event == "alarm" for _, step in context.drill.planned_steps())
+    for fault, recovery in monitor.recoveries():
+        failure = monitor.first_failure(fault.start)
+        if failure is None or failure > fault.start + recovery.hi + max(source.timeout for source in monitor.sources):
+            continue
+        if not has_alarm:
+            has_alarm = True
+            recorder.event(
+                "alarm", "first failure that the drill itself measured", at=min(failure, fault.start + recovery.hi)
+            )
+        if recovery.bounded:
+            recorder.event("service back", f"{recovery} s after {fault.name}", at=fault.start + recovery.hi)
+    for name, clause in context.drill.objectives.items():
+        measurement = monitor.measure(clause)
+        value, verdict, method = measurement.value, measurement.verdict, measurement.method
+        if verdict is Verdict.PASSED and not complete:
+            verdict, method = Verdict.INCONCLUSIVE, f"{method}; the drill did not run all its steps"
+        elif verdict is Verdict.PASSED and monitor.unrecovered and name == "rpo":
+            verdict, method = Verdict.INCONCLUSIVE, f"{method}; read only after the drill had ended the fault"
+        lo = math.floor(value.lo * 1000) / 1000 if value and math.isfinite(value.lo) else None
+        hi = math.ceil(value.hi * 1000) / 1000 if value and value.bounded else None
+        fields = {"lo": lo, "hi": hi, "verdict": verdict, "method": method}
+        recorder.write(context.drill.planned_objective(name).model_copy(update=fields))
+    if monitor.sources:
+        recorder.attach("samples.jsonl", "".join(_sample_lines(context)))
+
+
+def _sample_lines(context: Context) -> Iterator[str]:
+    names = [name for name in ("probe", "ledger") if getattr(context.drill.spec, name)]
+    for name, source in zip(names, context.monitor.sources, strict=False):
+        for sample in source.samples():
+            sent = context.recorder.wall(sample.sent or sample.scheduled).isoformat()
+            line = {
+                "source": name,
+                "sent": sent,
+                "seconds": round(sample.done - sample.sent, 6),
+                "outcome": sample.outcome,
+            }
+            yield json.dumps(line) + "\n"
+
+
+def describe(objective: Objective) -> str:
+    name = objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name
+    measured = f"measured {objective.measured} {objective.unit}" if objective.measured else "no value"
+    return f"{name} {objective.relation} {objective.limit:g} {objective.unit}, {measured} ({objective.method})"
+
+
+def conclude(result: DrillResult, status: Status, reason: str = "", leftovers: Iterable[str] = ()) -> End:
+    """Passed when the drill completed and every step and objective passed. A step that fails before the drill proper
+    makes it inconclusive; rollbacks, notifications and the teardown change no verdict."""
+    owner, findings = result.plan.people.owner or result.plan.people.operator, list[Finding]()
+
+    def add(subject: str, text: str, severity: Literal["low", "medium", "high"]) -> None:
+        due = result.started.date() + timedelta(days=DUE_DAYS[severity])
+        findings.append(Finding(subject=subject, text=text, severity=severity, owner=owner, due=due))
+
+    steps = [step for step in result.steps.values() if step.phase != "rollback" and step.kind != "notify"]
+    finished = status == "completed" and not reason and all(step.verdict is Verdict.PASSED for step in steps)
+    for name, objective in result.objectives.items():
+        if objective.verdict is Verdict.FAILED:
+            add(name, f"objective missed: {describe(objective)}", "high")
+        elif objective.verdict is not Verdict.PASSED and finished:
+            add(name, f"objective not shown: {describe(objective)}", "medium")
+    for step in steps:
+        if step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+            failed = step.verdict is Verdict.FAILED and step.phase != "before"
+            add(step.name, f"step {step.id} ({step.name}): {step.summary}", "high" if failed else "medium")
+    findings.sort(key=lambda finding: finding.severity != "high")
+    if findings and findings[0].severity == "high":
+        verdict = Verdict.FAILED
+    else:
+        verdict = Verdict.PASSED if finished and not findings else Verdict.INCONCLUSIVE
+    reason = "; ".join(filter(None, [reason, *(finding.text for finding in findings[:1])]))
+    for step in result.steps.values():
+        if step.phase == "rollback" and step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+            add(step.name, f"step {step.id} ({step.name}): {step.summary}", "high")
+    return End(status=status, verdict=verdict, reason=reason, findings=tuple(findings), leftovers=tuple(leftovers))

@@ -1,0 +1,123 @@
+"""What the steps of a running drill share, and how they wait."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from pytest_k8sha import _clock
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.chaos.experiment import LOOK_EVERY, Aborted
+from pytest_k8sha.drills.monitor import Monitor
+from pytest_k8sha.errors import WaitTimeout
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.notifications.delivery import Notification, send
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pytest_k8sha.chaos.experiment import Experiment
+    from pytest_k8sha.drills.checkpoint import Checkpoint
+    from pytest_k8sha.drills.environment import Environment
+    from pytest_k8sha.drills.recorder import Recorder
+    from pytest_k8sha.notifications.delivery import Delivery
+    from pytest_k8sha.probes.outage import Fault
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """How a step ended. ``fields`` are further ones of its line in the record."""
+
+    summary: str
+    verdict: Verdict = Verdict.PASSED
+    details: dict[str, Any] = field(default_factory=dict)
+    fields: dict[str, Any] = field(default_factory=dict)
+
+
+class Context:
+    """Aborts are cooperative: every wait calls `check`, and no step is interrupted in the middle of a change.
+
+    ``armed``: the abort conditions apply. ``rolling_back``: nothing aborts any more. ``stop_reason`` ends the parallel
+    siblings of a step that failed. ``fault`` is the latest one, and ``experiments`` hold their faults now.
+    """
+
+    def __init__(
+        self, environment: Environment, recorder: Recorder, checkpoint: Checkpoint, interrupted: threading.Event
+    ) -> None:
+        self.drill, self.environment = environment.drill, environment
+        self.recorder, self.checkpoint, self.interrupted = recorder, checkpoint, interrupted
+        self.monitor = Monitor(self.drill.spec.objectives.stable)
+        self.armed = self.rolling_back = False
+        self.abort_reason = self.stop_reason = ""
+        self.fault: Fault | None = None
+        self.experiments: list[Experiment] = []
+        self.leftovers: list[str] = []
+        self._next_look = _clock.Deadline(0)
+        self._lock = threading.Lock()
+
+    def check(self) -> None:
+        """Raises `Aborted` when the drill must stop."""
+        if self.rolling_back:
+            return
+        with self._lock:
+            if not self.abort_reason and (reason := self._reason_to_abort()):
+                self.abort_reason = reason
+                self.recorder.event("abort", reason)
+        if reason := self.abort_reason or self.stop_reason:
+            raise Aborted(reason)
+
+    def _reason_to_abort(self) -> str:
+        if self.recorder.failure or self.interrupted.is_set():
+            return self.recorder.failure or "the drill was interrupted"
+        if self.armed and self.drill.abort and self._next_look.passed:
+            self._next_look = _clock.Deadline(LOOK_EVERY)
+            return self.monitor.abort_reason(self.drill.abort)
+        return ""
+
+    def wait(self, condition: Callable[[], T], timeout: float, interval: float = 0.1) -> T | None:
+        """The first true value of ``condition``, or None after ``timeout`` seconds. Raises `WaitTimeout` when the last
+        attempt ended with an error, and `Aborted`."""
+
+        def attempt() -> T:
+            self.check()
+            return condition()
+
+        try:
+            return eventually(attempt, what="the condition is read", timeout=timeout, interval=interval, growth=1.0)
+        except WaitTimeout as error:
+            if error.__cause__ is not None:
+                raise
+            return None
+
+    def await_recovery(self, since: float, timeout: float, *, settled: bool = False) -> bool:
+        """Whether the service is up. The wait also ends when the current outage has certainly missed the RTO."""
+        recovered = False
+
+        def is_decided() -> bool:
+            nonlocal recovered
+            recovered = self.monitor.is_up(since, settled=settled)
+            return recovered or self.is_overdue()
+
+        self.wait(is_decided, timeout, interval=0.2)
+        return recovered
+
+    def is_overdue(self) -> bool:
+        """Whether requests still fail, later than the RTO allows."""
+        rto = self.drill.objectives.get("rto")
+        return rto is not None and any(
+            recovery.lo > rto.limit and not recovery.bounded for _, recovery in self.monitor.recoveries()[-1:]
+        )
+
+    def notify(self, event: str, title: str, text: str) -> list[Delivery]:
+        """A message that is not delivered is reported, and changes no verdict."""
+        if not self.drill.receivers:
+            return []
+        notification = Notification(event, f"Drill {self.drill.name}: {title}", text)
+        deliveries = list(send(self.drill.receivers, notification, redactor=self.recorder.redactor))
+        for delivery in deliveries:
+            if delivery.error:
+                self.recorder.say(str(delivery))
+        return deliveries

@@ -1,0 +1,121 @@
+"""A drill with everything that its file refers to resolved, and its plan for the record."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha import __version__
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.drills.spec import step_id, walk
+from pytest_k8sha.model import Impact
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from pytest_k8sha.chaos.abort import Abort
+    from pytest_k8sha.chaos.spec import ExperimentSpec
+    from pytest_k8sha.drills.spec import DrillSpec, Location, Step
+    from pytest_k8sha.fleet.spec import ClusterOrder
+    from pytest_k8sha.notifications.receivers import Receiver
+    from pytest_k8sha.probes.objective import Clause
+
+_PHASES: dict[object, Any] = {"setup": "before", "steady_state": "before", "steps": "steps", "after": "after"}
+
+
+@dataclass
+class Drill:
+    """``objectives`` are by name; ``experiments`` and ``manifests`` by the location of their step; ``check_nodes`` are
+    pytest node ids by the id of a check."""
+
+    path: Path
+    source: bytes
+    spec: DrillSpec
+    clusters: dict[str, ClusterOrder] = field(default_factory=dict)
+    failover: Path | None = None
+    objectives: dict[str, Clause] = field(default_factory=dict)
+    abort: Abort | None = None
+    receivers: list[Receiver] = field(default_factory=list)
+    experiments: dict[Location, ExperimentSpec] = field(default_factory=dict)
+    manifests: dict[Location, list[dict[str, Any]]] = field(default_factory=dict)
+    check_nodes: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def name(self) -> str:
+        return self.spec.name or self.path.stem.removesuffix(".drill")
+
+    @property
+    def digest(self) -> str:
+        return sha256(self.source).hexdigest()
+
+    @property
+    def impact(self) -> Impact:
+        return Impact.parse(self.spec.impact)
+
+    def cluster_name(self, name: str) -> str:
+        """``name``, or the only cluster of the drill where it is empty."""
+        return name or (next(iter(self.clusters)) if len(self.clusters) == 1 else "")
+
+    def ceiling(self, name: str) -> Impact:
+        """The cluster's own ceiling, lowered to the impact of the drill."""
+        order = self.clusters[name]
+        return min(
+            self.impact, Impact.parse(order.ceiling or ("observe" if order.provider == "context" else "disrupt"))
+        )
+
+    def planned_step(self, location: Location, step: Step) -> drill_record.Step:
+        return drill_record.Step(
+            id=step_id(location),
+            name=step.name,
+            kind=step.kind,
+            phase="rollback" if "rollback" in location else _PHASES[location[0]],
+            cluster=self.cluster_name(step.cluster) if step.needs_cluster else step.cluster,
+            target=step.target,
+            question=step.manual.question if step.manual else "",
+        )
+
+    def planned_steps(self) -> list[tuple[Location, Step]]:
+        """The steps of a drill that passes, in order."""
+        steps = [(location, step) for location, step in walk(self.spec) if "rollback" not in location]
+        return steps + [(("after", *location[1:]), step) for location, step in steps if location[0] == "steady_state"]
+
+    def plan(self) -> drill_record.Plan:
+        spec = self.spec
+        copied = {"scenario", "rationale", "type", "scheduled", "service", "scope", "people", "impact", "verifies"}
+        excluded = [f"the {name.upper()} is not measured" for name, limit in spec.objectives if limit == "excluded"]
+        return drill_record.Plan(
+            **spec.model_dump(include={*copied, "next_date", "retention"}),
+            name=self.name,
+            exclusions=(*spec.exclusions, *excluded),
+            clusters=tuple(self.clusters),
+            file=self.path.name,
+            digest=self.digest,
+            tool_version=__version__,
+            objectives=tuple(map(self.planned_objective, self.objectives)),
+            steps=tuple(self.planned_step(*step) for step in self.planned_steps()),
+        )
+
+    def planned_objective(self, name: str) -> drill_record.Objective:
+        clause = self.objectives[name]
+        limit = round(clause.limit * 100, 9) if clause.unit == "%" else clause.limit
+        return drill_record.Objective(name=name, limit=limit, relation=clause.relation, unit=clause.unit)
+
+    def hold(self, location: Location, step: Step) -> float:
+        """The least time for which a step's fault stays."""
+        order = self.experiments.get(location)
+        return order.spec.hold if order else float(getattr(step.experiment, "hold", 0.0))
+
+    def duration(self, *, longest: bool) -> float:
+        """Seconds by the targets, waits and holds of the steps, or by their time-outs. Making clusters comes on top."""
+
+        def seconds(location: Location, step: Step) -> float:
+            nested = [seconds((*location, "during", index), child) for index, child in enumerate(step.during)]
+            if step.parallel:
+                return max(seconds((*location, "parallel", index), child) for index, child in enumerate(step.parallel))
+            if isinstance(step.wait, float):
+                return step.wait
+            least = max(sum(nested), self.hold(location, step))
+            return least + step.timeout if longest else max(least, step.target or 0.0)
+
+        return sum(seconds(location, step) for location, step in self.planned_steps() if len(location) == 2)

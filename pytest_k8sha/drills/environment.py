@@ -1,0 +1,159 @@
+"""The clusters of a running drill, and the failover mechanism between them."""
+
+from __future__ import annotations
+
+import copy
+import threading
+from collections import Counter, defaultdict
+from contextlib import ExitStack, contextmanager
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.chaos.lock import ClusterLock
+from pytest_k8sha.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.fleet import undo
+from pytest_k8sha.fleet.fleet import Fleet
+from pytest_k8sha.fleet.provisioner import ClusterProvisioner
+from pytest_k8sha.fleet.recover import sweep
+from pytest_k8sha.fleet.spec import FleetSpec
+from pytest_k8sha.fleet.undo_names import HOME, PATCH
+from pytest_k8sha.kube import manifests
+from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.settings import Settings
+from pytest_k8sha.suites.undo_handlers import WAYS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.failover.drills.environment import DrillEnvironment
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.fleet.run import RunFolder
+    from pytest_k8sha.providers.base import Progress
+
+LOCK_SECONDS = 600.0
+
+
+class Environment:
+    """``stopped_nodes`` are (cluster, node) pairs that an experiment holds down."""
+
+    def __init__(self, drill: Drill, folder: RunFolder, progress: Progress) -> None:
+        self.drill, self.folder, self._progress = drill, folder, progress
+        self.clusters: dict[str, Cluster] = {}
+        self.stopped_nodes: set[tuple[str, str]] = set()
+        self.failover_plan = drill.failover
+        self.mutexes: dict[str, threading.Lock] = defaultdict(threading.Lock)
+        self._settings, self._registry = Settings.from_environment(), Registry()
+        self._provisioner = ClusterProvisioner(self._settings, self._registry, progress)
+        self._example = ExitStack()
+        self._locks: dict[str, ClusterLock] = {}
+        self._holders: Counter[str] = Counter()
+
+    def cluster(self, name: str) -> Cluster:
+        return self.clusters[self.drill.cluster_name(name)]
+
+    def fleet_spec(self, name: str = "") -> FleetSpec:
+        """All clusters, or the named one, with the drill's ceilings and without what `populate` puts on them."""
+        bare: dict[str, Any] = {"apply": [], "images": [], "build": {}}
+        orders = {
+            key: order.model_copy(update={**bare, "ceiling": str(self.drill.ceiling(key))})
+            for key, order in self.drill.clusters.items()
+            if name in {"", key}
+        }
+        return FleetSpec(clusters=orders, failover=self.failover_plan)
+
+    def provision(self) -> None:
+        if self.drill.clusters:
+            self._provisioner.provide(self.folder, self.fleet_spec())
+            self.connect()
+
+    def connect(self) -> None:
+        fleet = Fleet.open(self.folder, self._registry)
+        if fleet.broken:
+            raise EnvironmentFailure("; ".join(f"cluster {name}: {problem}" for name, problem in fleet.broken.items()))
+        self.clusters = dict(fleet)
+
+    def facts(self) -> Iterator[dict[str, Any]]:
+        """The ``cluster`` lines of the record. Reading them proves the identity of each cluster."""
+        for name, cluster in self.clusters.items():
+            capabilities, state = cluster.capabilities, cluster.state
+            counts = {key: capabilities.counts.get(key, 0) for key in ("members", "nodes")}
+            identity = {"name": name, "version": capabilities.version, "uid": capabilities.uid}
+            yield {**identity, **counts, "provider": state.provider, "made": state.made, "ceiling": cluster.ceiling}
+
+    def populate(self) -> None:
+        """Loads the images and manifests of each cluster, and starts the example service where the drill names it."""
+        for name, order in self.drill.clusters.items():
+            cluster = self.clusters[name]
+            for image in dict.fromkeys([*order.build, *order.images]):
+                cluster.load_image(image, order.build.get(image))
+            if order.apply:
+                from pytest_k8sha.tenancy.network.probe_pods import image_of
+
+                cluster.apply(manifests.load(order.apply, {"image": image_of(cluster)}))
+        if self.drill.spec.failover == "example":
+            from pytest_k8sha.failover.example.environment import ExampleEnvironment
+
+            self._progress("starting the example service")
+            example = ExampleEnvironment(self.clusters, self.folder.private / "example")
+            self.failover_plan = self._example.enter_context(example).plan
+
+    @cached_property
+    def failover(self) -> DrillEnvironment:
+        from pytest_k8sha.failover.drills.environment import DrillEnvironment
+
+        if self.failover_plan is None:
+            raise EnvironmentFailure("the example service does not run")
+        clusters = self.clusters
+        if self.drill.spec.failover == "example":  # it ends with this process, so nothing of it is left to undo
+            clusters = {name: copy.copy(cluster) for name, cluster in clusters.items()}
+            for cluster in clusters.values():
+                cluster.journal = None
+        return DrillEnvironment.open(clusters, self.failover_plan, self.folder.private)
+
+    def journal_failback(self) -> None:
+        """The teardown, or `k8sha recover`, moves the service back to its first member. Raises `EnvironmentFailure`
+        when it is not there now: then an operator has moved it, and the drill must not undo that."""
+        failover = self.failover
+        if (active := failover.mechanism.status().active) != failover.first:
+            remedy = f"k8sha failover failback {failover.path}"
+            raise EnvironmentFailure(f"{active} serves, and a drill starts from {failover.first}", remedy=remedy)
+        failover.fit(calm=True)
+        patch = failover.plan.mechanism.object
+        handler = {"of": PATCH if patch else HOME, "plan": str(failover.path)}
+        cluster = failover.clusters[patch.cluster if patch else failover.first]
+        undo.begin(cluster, f"the users of {failover.first}", way=handler, apart=patch is None)
+
+    @contextmanager
+    def lock(self, cluster: Cluster) -> Iterator[ClusterLock]:
+        """The cluster's experiment lock, shared by the nested and parallel experiments of this drill."""
+        name = cluster.name
+        with self.mutexes[name]:
+            if not self._holders[name]:
+                self._locks[name] = ClusterLock(cluster, self.drill.name, LOCK_SECONDS).__enter__()
+            self._holders[name] += 1
+        try:
+            yield self._locks[name]
+        finally:
+            with self.mutexes[name]:
+                self._holders[name] -= 1
+                if not self._holders[name]:
+                    self._locks.pop(name).__exit__(None, None, None)
+
+    def sweep(self) -> list[str]:
+        """Takes back the journal's faults and objects; returns what remains."""
+        try:
+            self._example.close()
+            return sweep(self.folder.path, self._settings, self._registry, self._progress, ways=WAYS).remains
+        except (K8shaError, OSError) as error:
+            return [str(error)]
+
+    def teardown(self) -> list[str]:
+        """Removes all that the drill made; returns what remains."""
+        remains = self.sweep()
+        remains += [f"cluster {item.cluster}: {item.problem}" for item in self._provisioner.dismiss(self.folder)]
+        try:
+            self.folder.close(clean=not remains)
+        except (K8shaError, OSError) as error:
+            remains.append(str(error))
+        return remains

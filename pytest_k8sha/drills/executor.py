@@ -1,0 +1,130 @@
+"""Runs steps in sequence or in parallel, records each, and rolls them back."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.chaos.experiment import Aborted
+from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.drills import actions, faults
+from pytest_k8sha.drills.backups import Backups
+from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.spec import step_id, walk
+from pytest_k8sha.drills.verify import verify
+from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.model import Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from pytest_k8sha.drills.context import Context
+    from pytest_k8sha.drills.spec import Location, Step
+
+
+class Executor:
+    """``done`` are the ids of steps that a resumed drill does not repeat."""
+
+    def __init__(self, context: Context, done: Collection[str] = ()) -> None:
+        self._context, self._done = context, done
+        self._backups = Backups(context)
+        self._lock = threading.Lock()
+
+    def sequence(self, location: Location, steps: list[Step]) -> bool:
+        """Runs the steps until one does not pass; returns whether all did."""
+        return all(self._step((*location, index), step) for index, step in enumerate(steps))
+
+    def roll_back(self) -> None:
+        """Runs the rollback of each started step, the latest first. A failure stops only the rest of that rollback."""
+        context, checkpoint = self._context, self._context.checkpoint
+        context.rolling_back = True
+        steps = {step_id(location): (location, step) for location, step in walk(context.drill.spec)}
+        while checkpoint.rollbacks:
+            location, step = steps[checkpoint.rollbacks[-1]]
+            if not self.sequence((*location, "rollback"), step.rollback):
+                context.leftovers.append(f"the rollback of step {step_id(location)} ({step.name}) did not pass")
+            checkpoint.rollbacks.pop()
+            with suppress(EnvironmentFailure):  # a full disk must not stop the next rollback
+                checkpoint.save()
+
+    def _step(self, location: Location, step: Step) -> bool:
+        context, recorder = self._context, self._context.recorder
+        entry = context.drill.planned_step(location, step).model_copy(update={"started": recorder.wall()})
+        if entry.id in self._done:
+            return True
+        clock = _clock.Deadline(0)
+        recorder.write(entry)
+        recorder.say(f"step {entry.id}: {step.name}")
+        try:
+            outcome = self._perform(location, step)
+        except Aborted as error:
+            outcome = Outcome(f"stopped: {error}", Verdict.NOT_EVALUATED)
+        except Exception as error:  # noqa: BLE001 - whatever it is, the drill is rolled back and the record says why
+            notes = getattr(error, "__notes__", [])
+            outcome = Outcome("; ".join([Judge().conclude(error)[1], *notes]), Verdict.INCONCLUSIVE)
+        duration = round(clock.spent, 3)
+        fields = {"verdict": outcome.verdict, "summary": outcome.summary, "details": outcome.details, **outcome.fields}
+        recorder.write(entry.model_copy(update={"duration": duration, **fields}))
+        recorder.say(f"step {entry.id}: {outcome.verdict} after {duration:.1f} s: {outcome.summary}")
+        if step.target is not None and duration > step.target:
+            recorder.event(
+                "deviation", f"'{step.name}' took {duration:.1f} s, planned {step.target:g} s", step=entry.id
+            )
+        if outcome.verdict is Verdict.PASSED and step.event in {"alarm", "decision"}:
+            # A restore or a switch carries a decision out; any other step ends with its event.
+            at = clock.started if step.restore or step.switch else None
+            recorder.event(step.event or "alarm", step.name, step=entry.id, at=at)
+        if outcome.verdict is Verdict.PASSED or (step.notify and not context.abort_reason):
+            return True
+        context.stop_reason = context.stop_reason or f"step {entry.id} did not pass"
+        return False
+
+    def _perform(self, location: Location, step: Step) -> Outcome:
+        context = self._context
+        context.check()
+        if step.rollback:
+            with self._lock:
+                context.checkpoint.rollbacks.append(step_id(location))
+                context.checkpoint.save()
+        if step.experiment:
+            during = partial(self.sequence, (*location, "during"), step.during)
+            return faults.ExperimentStep(context, step, location).run(during)
+        if step.event == "fault":
+            return faults.external_fault(context, step, location, partial(self._action, location, step))
+        return self._action(location, step)
+
+    def _action(self, location: Location, step: Step) -> Outcome:
+        context = self._context
+        if step.parallel:
+            return self._parallel(location, step.parallel)
+        if step.apply:
+            return actions.apply(context, step, location)
+        if step.snapshot:
+            return self._backups.snapshot(step, step.snapshot)
+        if step.restore:
+            return self._backups.restore(step, step.restore)
+        if step.switch:
+            return actions.switch(context, step, step.switch)
+        if step.verify:
+            return verify(context, step, step.verify)
+        if step.command:
+            return actions.command(context, step, step.command)
+        if step.manual:
+            return actions.manual(context, step, step.manual, step_id(location))
+        if step.notify:
+            return actions.notify(context, step, step.notify, step_id(location))
+        return actions.wait(context, step)
+
+    def _parallel(self, location: Location, steps: list[Step]) -> Outcome:
+        with ThreadPoolExecutor(len(steps)) as pool:
+            try:
+                passed = sum(pool.map(self._step, [(*location, "parallel", i) for i in range(len(steps))], steps))
+            except BaseException:
+                self._context.interrupted.set()  # the pool waits for its steps
+                raise
+        verdict = Verdict.PASSED if passed == len(steps) else Verdict.NOT_EVALUATED
+        return Outcome(f"{passed} of {len(steps)} steps passed", verdict)

@@ -1,0 +1,128 @@
+"""The step experiment, and faults that a command or a person makes."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.chaos.engine import Observation, Plan
+from pytest_k8sha.chaos.engines.registry import engine_for
+from pytest_k8sha.chaos.experiment import Experiment
+from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.spec import SiteLoss, step_id
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.probes.outage import Fault
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pytest_k8sha.chaos.experiment import Phase
+    from pytest_k8sha.chaos.lock import ClusterLock
+    from pytest_k8sha.drills.context import Context
+    from pytest_k8sha.drills.spec import Location, Step
+
+PROVE_WITHIN = 60.0
+"""Seconds in which a fault of a command or a person must make a request fail."""
+
+
+class ExperimentStep:
+    """Holds the fault until the service has recovered in spite of it. A drill that removed the fault earlier would
+    measure its own clean-up as the recovery."""
+
+    def __init__(self, context: Context, step: Step, location: Location) -> None:
+        self._context, self._step, self._location = context, step, location
+        self._cluster = context.environment.cluster(step.cluster)
+        self._fault = Fault(step.name, 0.0)
+        self._removal = Fault(f"the end of '{step.name}'", 0.0)
+        self._recovered = False
+
+    def run(self, during: Callable[[], bool]) -> Outcome:
+        """``during`` runs the nested steps, and returns whether they passed."""
+        context = self._context
+        with ExitStack() as stack:
+            self._experiment = self._build(stack.enter_context(context.environment.lock(self._cluster)))
+            # One injection at a time, so that each preflight sees what parallel steps have broken.
+            with context.environment.mutexes[self._cluster.name]:
+                stack.enter_context(self._experiment.running())
+            context.experiments.append(self._experiment)
+            stack.callback(context.experiments.remove, self._experiment)
+            hold = _clock.Deadline(context.drill.hold(self._location, self._step))
+            if during():
+                context.wait(lambda: False, hold.left)
+                self._await_recovery(hold.started)
+            else:
+                self._experiment.over()
+        report = self._experiment.report
+        return Outcome(report.effect, details=report.as_dict())
+
+    def _build(self, lock: ClusterLock) -> Experiment:
+        if isinstance(self._step.experiment, SiteLoss):
+            from pytest_k8sha.failover.drills import cluster_faults
+
+            part = getattr(cluster_faults, self._step.experiment.lose.upper())
+            loss: Experiment = self._context.environment.failover.experiment(self._cluster.name, part)
+            order, engine = loss.order, loss.engine
+        else:
+            order = self._context.drill.experiments[self._location]
+            engine = engine_for(self._cluster, order)
+        return Experiment(self._cluster, order, engine, hand=self._check, tell=self._on_phase, within=lock)
+
+    def _check(self) -> Observation:
+        self._context.check()
+        return Observation(holds=False, seen="the drill goes on")
+
+    def _await_recovery(self, since: float) -> None:
+        context, deadline = self._context, _clock.Deadline(self._step.timeout)
+        if not context.drill.objectives.keys() & {"rto", "rpo"}:
+            return
+        if isinstance(self._step.experiment, SiteLoss) and self._step.experiment.lose != "servers":
+            # The lost member may serve until its lease ends; that is no failover.
+            status = context.environment.failover.mechanism.status
+            if not context.wait(
+                lambda: status().active != self._cluster.name or context.is_overdue(), deadline.left, 0.5
+            ):
+                return
+        self._recovered = context.await_recovery(since, deadline.left, settled=True)
+        if self._recovered and (comparison := context.monitor.compare_writes(self._fault)):
+            context.recorder.event("data complete", comparison, step=step_id(self._location))
+
+    def _on_phase(self, phase: Phase) -> None:
+        context, experiment, now = self._context, self._experiment, _clock.now()
+        order, report, identifier = experiment.order, experiment.report, step_id(self._location)
+        plan = Plan(order, report.targets)
+        nodes = {(self._cluster.name, t.name) for t in plan.targets if order.spec.nodes and order.spec.action == "stop"}
+        match phase.name, phase.ended is not None:
+            case "inject", False:
+                self._fault.start, context.fault = now, self._fault
+                context.monitor.faults.append(self._fault)
+                context.environment.stopped_nodes |= nodes
+                context.recorder.event("fault", f"{order.title}: {plan.names}", step=identifier, at=now)
+            case "inject", True:
+                self._fault.end = now
+            case "recover", False if experiment.engine.lasts(plan):
+                context.monitor.unrecovered |= not self._recovered
+                self._removal.start = now
+                context.monitor.faults.append(self._removal)
+            case "recover", True if self._removal.start:
+                self._removal.end = now
+                context.environment.stopped_nodes -= nodes
+                if phase.ok:
+                    context.recorder.event("fault removed", order.title, step=identifier)
+
+
+def external_fault(context: Context, step: Step, location: Location, action: Callable[[], Outcome]) -> Outcome:
+    """A step with ``event: fault``. Only a failed request proves that it had an effect."""
+    fault = context.fault = Fault(step.name, _clock.now())
+    context.monitor.faults.append(fault)
+    context.recorder.event("fault", step.name, step=step_id(location), at=fault.start)
+    outcome = action()
+    fault.end, within = _clock.now(), min(step.timeout, PROVE_WITHIN)
+    if outcome.verdict is not Verdict.PASSED:
+        return outcome
+    if failure := context.wait(lambda: context.monitor.first_failure(fault.start), within):
+        fault.end = min(fault.end, failure)
+        return replace(outcome, summary=f"{outcome.summary}; requests fail")
+    summary = f"the fault had no measured effect: no request failed within {within:g} s"
+    return replace(outcome, summary=summary, verdict=Verdict.INCONCLUSIVE)

@@ -1,0 +1,131 @@
+"""Reads a drill file. All mistakes are reported at once, each with line and field, and no cluster is touched."""
+
+from __future__ import annotations
+
+import copy
+from difflib import get_close_matches
+from functools import reduce
+from operator import getitem
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel, ValidationError
+
+from pytest_k8sha.chaos import spec as experiment_spec
+from pytest_k8sha.drills import spec as drill_spec
+from pytest_k8sha.drills.drill import Drill
+from pytest_k8sha.drills.spec import STEP_LISTS, DrillSpec
+from pytest_k8sha.drills.validation import Validation
+from pytest_k8sha.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.fleet import spec as fleet_spec
+from pytest_k8sha.kube import manifests
+from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.tenancy.models.registry import Models
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    from pytest_k8sha.drills.spec import Location
+
+_STEP = {"name": "-", "wait": "0s"}
+_REQUIRED = {"scenario": "-", "people": {"operator": "a", "approver": "b"}, "steps": [_STEP]}
+"""Stand-ins for invalid parts, so that the rest of the file can be checked."""
+
+
+def load(
+    path: Path,
+    overrides: Mapping[str, fleet_spec.ClusterOrder] | None = None,
+    *,
+    copy_of_file: Path | None = None,
+    strict: bool = True,
+) -> Drill:
+    """``overrides`` replace the file's clusters of the same names; ``copy_of_file`` is read in place of ``path``.
+    Raises `FileProblems` with every mistake. A rollback is not ``strict``: it must run although, for example, the
+    variable of a receiver is not set."""
+    problems: list[FileProblem] = []
+    documents = [
+        document for document in manifests.parse_file(copy_of_file or path, problems) if document[0] is not None
+    ]
+    if len(documents) != 1 or not isinstance(documents[0][0], dict):
+        expected = "one mapping is expected; `k8sha drill new` writes an example"
+        raise FileProblems(problems or [FileProblem(str(path), 1, "", expected)])
+    data, lines = documents[0]
+
+    def report(location: Location, message: str) -> None:
+        line = manifests.line_of(lines, data, location) or 1
+        problems.append(FileProblem(str(path), line, ".".join(map(str, location)), message))
+
+    invalid: set[object] = set()
+    try:
+        spec = DrillSpec.model_validate(data)
+    except ValidationError as error:
+        for mistake in error.errors():
+            report(mistake["loc"], _message(mistake))
+            invalid.add(mistake["loc"][0])
+        spec = _valid_part(data)
+    drill = Drill(path.parent.resolve() / path.name, (copy_of_file or path).read_bytes(), spec)
+    try:
+        if spec.fleet:
+            fleet = fleet_spec.from_file(drill.path.parent / spec.fleet, Registry(), Models())
+            drill.clusters, drill.failover = fleet.clusters, fleet.failover
+        elif spec.clusters:
+            inline = {"clusters": data["clusters"]}
+            drill.clusters = fleet_spec.from_document(drill.path, inline, lines, Registry(), Models()).clusters
+    except FileProblems as error:
+        problems += error.problems
+        invalid.add("clusters")
+    if "clusters" not in invalid:
+        _override(drill, overrides or {})
+    Validation(drill, report, problems, invalid).run()
+    if problems and strict:
+        raise FileProblems(sorted(dict.fromkeys(problems), key=lambda problem: (problem.path, problem.line)))
+    return drill
+
+
+def _override(drill: Drill, overrides: Mapping[str, fleet_spec.ClusterOrder]) -> None:
+    """What the file puts on a cluster stays, unless the override names its own."""
+    for name, order in overrides.items():
+        if name not in drill.clusters:
+            raise UsageError(f"the drill {drill.name} has no such cluster", value=name, allowed=drill.clusters)
+        keys = {"apply", "tenants", "restore"} - order.model_fields_set
+        drill.clusters[name] = order.model_copy(update={key: getattr(drill.clusters[name], key) for key in keys})
+
+
+def _valid_part(data: dict[str, Any]) -> DrillSpec:
+    """The drill without its invalid steps and fields."""
+    data = copy.deepcopy(data)
+    while True:
+        try:
+            return DrillSpec.model_validate(copy.deepcopy(_REQUIRED) | data)
+        except ValidationError as error:
+            location = error.errors()[0]["loc"]
+        ends = [
+            i + 1 for i, part in enumerate(location) if i and isinstance(part, int) and location[i - 1] in STEP_LISTS
+        ]
+        if ends:
+            *parents, index = location[: ends[-1]]
+            steps: Any = reduce(getitem, parents, data)  # type: ignore[arg-type]
+            steps[index] = dict(_STEP)
+        else:
+            data = {key: value for key, value in data.items() if key in DrillSpec.model_fields and key != location[0]}
+
+
+def _message(mistake: Mapping[str, Any]) -> str:
+    value = mistake["input"]
+    match mistake["type"]:
+        case "extra_forbidden":
+            members = [*vars(drill_spec).values(), *vars(experiment_spec).values()]
+            models = [model for model in members if isinstance(model, type(BaseModel)) and model is not BaseModel]
+            keys = {field.alias or name for model in models for name, field in model.model_fields.items()}
+            key = str(mistake["loc"][-1])
+            near = [] if key in keys else get_close_matches(key, keys, n=1)
+            return (
+                f"unknown key here; {f'did you mean {near[0]!r}? ' if near else ''}`k8sha schema drill` lists the keys"
+            )
+        case "missing":
+            return "is required"
+        case "value_error":
+            return str(mistake["msg"]).removeprefix("Value error, ")
+        case "model_type":
+            return f"a mapping is expected, not {value!r}; `k8sha schema drill` lists its keys"
+    return f"{mistake['msg']} (given: {value!r})" if isinstance(value, (str, int, float)) else str(mistake["msg"])

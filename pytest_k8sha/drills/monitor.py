@@ -1,0 +1,156 @@
+"""What the samples and the ledger of a drill say: whether the service is up, the abort conditions, RTO and RPO."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.chaos.abort import LATE
+from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.probes.objective import Objective
+from pytest_k8sha.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
+from pytest_k8sha.probes.sample import Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.chaos.abort import Abort
+    from pytest_k8sha.drills.clients import Source, Writes
+    from pytest_k8sha.probes.objective import Clause
+    from pytest_k8sha.probes.sample import Sample
+
+UNKNOWN = Interval(0.0, math.inf)
+
+
+@dataclass(frozen=True)
+class Measurement:
+    """``value`` is None without data."""
+
+    value: Interval | None
+    verdict: Verdict
+    method: str
+
+
+@dataclass
+class Monitor:
+    """The service is up after ``stable`` seconds without a failure.
+
+    ``faults`` are all moments from which a recovery may count: faults, their removal, switches and restores.
+    ``unrecovered`` says that a fault was removed before the service was up: its recovery time has no upper bound.
+    """
+
+    stable: float
+    sources: list[Source] = field(default_factory=list)
+    writes: Writes | None = None
+    faults: list[Fault] = field(default_factory=list)
+    unrecovered: bool = False
+    data_losses: list[tuple[Interval, str]] = field(default_factory=list)
+    altered: bool = False
+
+    def is_up(self, since: float = 0.0, *, settled: bool = False) -> bool:
+        """Whether every source has been answered steadily after ``since``; if ``settled``, for all of ``stable``."""
+        for source in self.sources:
+            samples = source.samples()
+            # Within one time-out, a request that hangs has not failed yet.
+            least = source.timeout + STEADY_SECONDS if since else STEADY_SECONDS
+            if _streak(samples, since) < max(least, self.stable if settled else 0.0):
+                return False
+            if since and not (
+                self._is_stable(samples) and Outage(samples).recovery_of(Fault("", since, since)).bounded
+            ):
+                return False
+        return True
+
+    def _is_stable(self, samples: list[Sample]) -> bool:
+        return not any(map(_failed, samples)) or _streak(samples) >= self.stable
+
+    def first_failure(self, since: float) -> float | None:
+        failures = (s.done for source in self.sources for s in source.samples() if _failed(s) and s.done >= since)
+        return min(failures, default=None)
+
+    def state(self) -> str:
+        """The last sample of each source."""
+        last = ((source.name, source.samples()[-1:]) for source in self.sources)
+        return "; ".join(f"{name}: {samples[0].outcome if samples else 'no answer yet'}" for name, samples in last)
+
+    def abort_reason(self, abort: Abort) -> str:
+        """Empty unless a condition holds or has no data."""
+        for source in self.sources:
+            samples = source.samples()
+            silence = _clock.now() - max((s.done or s.scheduled for s in samples), default=0.0)
+            if silence > 2 * source.timeout + LATE + max(clause.over for clause in abort.clauses):
+                return f"no data for the abort condition: no sample of the {source.name} for {silence:.0f} s"
+            for observation in (clause.look(samples) for clause in abort.clauses):
+                if observation.holds is not False:
+                    cause = "the abort condition holds" if observation.holds else "no data for the abort condition"
+                    return f"{cause}: {observation.seen}"
+        return ""
+
+    def recoveries(self) -> list[tuple[Fault, Interval]]:
+        """Each fault with its recovery time by the slowest source. A fault during an outage does not restart the
+        clock: its failures belong to the earlier one."""
+        series = [source.samples() for source in self.sources]
+        ordered = sorted(self.faults, key=lambda fault: fault.start) if series else []
+        faults = ordered[:1] + [
+            fault
+            for fault in ordered[1:]
+            if all(self._is_stable([s for s in samples if s.sent < fault.start]) for samples in series)
+        ]
+        return [(fault, _worst(Outage(samples, faults).recovery_of(fault) for samples in series)) for fault in faults]
+
+    def compare_writes(self, fault: Fault) -> str:
+        """Notes the data loss since the last call; returns it in words, or nothing where the data cannot be read."""
+        if self.writes is None:
+            return ""
+        inject = Interval(fault.start, fault.end or fault.start)
+        try:
+            loss = self.writes.compare(inject)
+        except K8shaError as error:
+            self.data_losses.append((UNKNOWN, f"the {self.writes.name} could not be read back: {error}"))
+            return ""
+        self.altered |= loss.altered
+        text = f"{self.writes.name}, {loss}"
+        rpo = loss.rpo(inject)
+        # One lost write misses an RPO of 0, however close to the fault it was acknowledged.
+        self.data_losses.append((rpo.at_least(0.001) if loss.lost else rpo, text))
+        return text
+
+    def measure(self, clause: Clause) -> Measurement:
+        if clause.figure == "rpo" and self.data_losses:
+            value = _worst(interval for interval, _ in self.data_losses)
+            method = self.data_losses[-1][1] if self.altered else max(self.data_losses, key=lambda loss: loss[0].hi)[1]
+            return Measurement(value, Verdict.FAILED if self.altered else clause.judge(value), method)
+        if clause.figure == "rto" and (recoveries := self.recoveries()):
+            value = _worst([*(interval for _, interval in recoveries), *([UNKNOWN] if self.unrecovered else [])])
+            method = " and ".join(source.name for source in self.sources)
+            if self.unrecovered:
+                method += "; the service had not recovered when the drill ended the fault"
+            elif self.first_failure(recoveries[0][0].start) is None:
+                method += "; none failed"
+            return Measurement(value, clause.judge(value), method)
+        if clause.figure not in {"rto", "rpo"} and self.sources:
+            source = self.sources[0]
+            (judgement,) = Outage(sorted(source.samples()), self.faults).judgements(Objective((clause,)))
+            value = judgement.value / 0.01 if clause.unit == "%" else judgement.value
+            return Measurement(value, judgement.verdict, "; ".join(filter(None, (source.name, judgement.reason))))
+        return Measurement(None, Verdict.NOT_EVALUATED, "the drill did not come to this measurement")
+
+
+def _failed(sample: Sample) -> bool:
+    return sample.outcome not in {Outcome.OK, Outcome.MISSED}
+
+
+def _streak(samples: list[Sample], since: float = 0.0) -> float:
+    """Seconds of successes after both ``since`` and the last failure."""
+    start = max([since, *(sample.sent for sample in samples if _failed(sample))])
+    successes = [sample.sent for sample in samples if sample.ok and sample.sent > start]
+    return max(successes) - min(successes) if len(successes) >= STEADY_COUNT else 0.0
+
+
+def _worst(intervals: Iterable[Interval]) -> Interval:
+    lows, highs = zip(*((interval.lo, interval.hi) for interval in intervals), strict=True)
+    return Interval(max(lows), max(highs))

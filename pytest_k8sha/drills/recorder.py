@@ -1,0 +1,100 @@
+"""Writes the record of a running drill, and keeps the same facts in memory for the verdict and the live view."""
+
+from __future__ import annotations
+
+import platform
+import threading
+from datetime import datetime, timedelta
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha import __version__, _clock, _files
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.continuity.drill_record import Attachment, End, Event
+from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.model import Run, Verdict, nonce
+from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.safety.redact import Redactor
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from pytest_k8sha.continuity.drill_record import DrillResult, Entry, EventKind
+
+ATTACHMENTS = {"drill.yaml": "the drill file", "samples.jsonl": "every request of the probe and the ledger"}
+
+
+class Recorder:
+    """A failed write raises nothing, so that faults are still taken back: it sets ``failure``, which aborts the drill.
+    No line follows a missing one."""
+
+    def __init__(self, result: DrillResult, out: Path, run: Run, progress: Callable[[str], None]) -> None:
+        self.result, self.out, self._run, self._progress = result, out, run, progress
+        self.failure = ""
+        self._redactor, self._secrets = Redactor(), set[str]()
+        self._lock = threading.RLock()
+        self._origin = _clock.wall(), _clock.now()
+        # A loss of power can cut the last line short, and such a file cannot be continued.
+        name = f"{nonce('record')}.jsonl" if any(record.problems for record in result.records) else "record.jsonl"
+        self._record = hash_chain.Record(out / name, run, redactor=self._redactor)
+        versions = {"tool_version": __version__, "python": platform.python_version()}
+        self.append("run.start", {**versions, "clusters": result.plan.clusters})
+
+    @property
+    def redactor(self) -> Redactor:
+        """It knows every secret of the run so far."""
+        with self._lock:
+            for secret in self._run.secrets - self._secrets:
+                self._redactor.add(secret)
+                self._secrets.add(secret)
+        return self._redactor
+
+    def append(self, kind: str, data: dict[str, Any]) -> None:
+        with self._lock:
+            try:
+                if not self.failure:
+                    self._record.redactor = self.redactor
+                    self._record.append(kind, data)
+            except EnvironmentFailure as error:
+                self.failure = str(error)
+
+    def write(self, entry: Entry) -> None:
+        with self._lock:
+            self.result.add(entry, _clock.wall())
+            self.append(entry.line_kind, drill_record.line_data(self.result.id, entry))
+
+    def event(self, kind: EventKind, text: str, *, step: str = "", at: float | None = None) -> None:
+        """``at`` is on the monotonic clock; by default it is now."""
+        self.write(Event(kind=kind, time=self.wall(at), text=text, step=step))
+        self.say(f"{kind}: {text}")
+
+    def wall(self, at: float | None = None) -> datetime:
+        """The date of a moment of the monotonic clock: setting the system clock does not reorder the timeline."""
+        return self._origin[0] + timedelta(seconds=(_clock.now() if at is None else at) - self._origin[1])
+
+    def say(self, text: str) -> None:
+        self._progress(self.redactor.text(text))
+
+    def attach(self, name: str, content: str | bytes) -> None:
+        try:
+            _files.write(self.out / name, content)
+        except OSError as error:
+            self.failure = self.failure or f"{self.out / name} cannot be written: {error.strerror}"
+
+    def end(self, end: End) -> None:
+        files = {name: (self.out / name).read_bytes() for name in ATTACHMENTS if (self.out / name).exists()}
+        attachments = tuple(
+            Attachment(path=name, sha256=sha256(content).hexdigest(), size=len(content), description=ATTACHMENTS[name])
+            for name, content in files.items()
+        )
+        self.write(end.model_copy(update={"attachments": attachments}))
+
+    def close(self) -> None:
+        """Raises `EnvironmentFailure` when the record is incomplete."""
+        status, duration = int(self.result.verdict is not Verdict.PASSED), round(_clock.now() - self._origin[1], 3)
+        self.append("run.end", {"exitstatus": status, "duration": duration})
+        self._record.close()
+        if self.failure:
+            remedy = "free space on the disk; `k8sha recover` then closes the record"
+            raise EnvironmentFailure(f"the drill was stopped, and has no verdict: {self.failure}", remedy=remedy)

@@ -1,0 +1,141 @@
+"""A drill that was killed: it is taken back, and then its record is closed or the drill resumed."""
+
+from __future__ import annotations
+
+import threading
+from typing import TYPE_CHECKING
+
+from pytest_k8sha._process import ProcessId
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.drills import conclusion, files
+from pytest_k8sha.drills.checkpoint import Checkpoint
+from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.environment import Environment
+from pytest_k8sha.drills.executor import Executor
+from pytest_k8sha.drills.recorder import Recorder
+from pytest_k8sha.drills.spec import step_id
+from pytest_k8sha.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.fleet import recover as runs
+from pytest_k8sha.fleet.run import RunFolder
+from pytest_k8sha.fleet.spec import ClusterOrder
+from pytest_k8sha.model import Run, Verdict, nonce
+from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.suites.undo_handlers import WAYS
+
+if TYPE_CHECKING:
+    from pytest_k8sha.continuity.drill_record import DrillResult
+    from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.providers.base import Progress
+
+
+def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -> runs.Recovered:
+    """Takes back the journal of a killed drill, runs its rollbacks, and with ``close`` ends its record."""
+    outcome = runs.Recovered(f"drill {checkpoint.id}")
+    checkpoint.owner = ProcessId.own()  # a second `k8sha recover` leaves it alone
+    try:
+        checkpoint.save()
+        for question in checkpoint.questions():
+            checkpoint.withdraw(question)
+        result = _recorded(checkpoint)
+        if result is None or result.ended:
+            outcome.remains += [f"the rollback of step {step}: the record is gone" for step in checkpoint.rollbacks]
+            publish(checkpoint, None, progress) if result else checkpoint.delete()
+            return outcome
+        recorder = Recorder(result, checkpoint.out, Run(nonce("recover"), "", 0), progress)
+        running = [step.id for step in result.steps.values() if step.started and step.duration is None]
+        reason = "the drill's process ended early" + (f", during step {running[-1]}" if running else "")
+        recorder.event("abort", reason)
+        outcome.remains += _roll_back(checkpoint, recorder)
+        if checkpoint.run.exists():
+            run = runs.recover_run(checkpoint.run, Registry(), progress, WAYS)
+            outcome.removed += run.removed
+            outcome.remains += run.remains
+        if close:
+            recorder.end(conclusion.conclude(result, "recovered", reason, outcome.remains))
+        recorder.close()
+        if close:
+            publish(checkpoint, None, progress)
+    except K8shaError as error:
+        outcome.remains.append(str(error))
+    return outcome
+
+
+def _recorded(checkpoint: Checkpoint) -> DrillResult | None:
+    results = drill_record.load(*checkpoint.out.glob("record*.jsonl"))
+    return results[-1] if results else None
+
+
+def _roll_back(checkpoint: Checkpoint, recorder: Recorder) -> list[str]:
+    """By the drill file as it was at the start. Returns what could not be rolled back."""
+    if not checkpoint.rollbacks:
+        return []
+    try:
+        overrides = {name: ClusterOrder.model_validate_json(order) for name, order in checkpoint.overrides.items()}
+        drill = files.load(checkpoint.file, overrides, copy_of_file=checkpoint.source, strict=False)
+        environment = Environment(drill, RunFolder.join(checkpoint.run, nonce("recover")), recorder.say)
+        try:
+            environment.sweep()  # first, since a fault may have taken the API that a rollback needs
+            if drill.clusters:
+                environment.connect()
+            context = Context(environment, recorder, checkpoint, threading.Event())
+            Executor(context).roll_back()
+        finally:
+            environment.folder.journal.close(clean=False)
+    except (K8shaError, OSError) as error:
+        return [f"the rollback of step {', '.join(checkpoint.rollbacks)} did not run: {error}"]
+    return context.leftovers
+
+
+def claim(drill: Drill, progress: Progress, *, resume: bool) -> Checkpoint | None:
+    """With ``resume``, the killed run of this file, taken back. Raises `UsageError` when the drill cannot start."""
+    checkpoint = Checkpoint.of(drill.path)
+    if checkpoint is None:
+        if resume:
+            raise UsageError("no killed run of this drill is open", value=str(drill.path), remedy="leave out --resume")
+        return None
+    if checkpoint.owner.alive:
+        raise UsageError(f"this drill is running in process {checkpoint.owner.pid}", remedy="wait for its end")
+    if not resume:
+        raise UsageError("the last run of this drill was killed", remedy="add --resume, or run `k8sha recover` first")
+    result, remedy = _recorded(checkpoint), "run `k8sha recover`, then start the drill again"
+    if result is None or result.ended:
+        raise UsageError("the killed drill has no open record", remedy=remedy)
+    if result.plan.digest != drill.digest:
+        raise UsageError("the drill file has changed since the drill was killed", remedy=remedy)
+    if checkpoint.overrides != {name: order.model_dump_json() for name, order in drill.clusters.items()}:
+        raise UsageError("the killed drill ran on other clusters", remedy="give the same --cluster or --fleet")
+    if findings := conclusion.conclude(result, "recovered").findings:
+        raise UsageError(f"a second attempt would hide a finding: {findings[0].text}", remedy=remedy)
+    if remains := recover(checkpoint, progress, close=False).remains:
+        raise EnvironmentFailure(f"the killed drill could not be taken back: {'; '.join(remains)}", remedy=remedy)
+    return checkpoint
+
+
+def steps_to_keep(drill: Drill, result: DrillResult) -> list[str]:
+    """The passed steps that a resumed drill does not repeat: those before the first fault or rollback that left
+    nothing on a cluster. A recovery time needs one probe without a gap, so all later steps run again."""
+    kept = []
+    for location, step in drill.planned_steps():
+        if step.disrupts or step.rollback:
+            break
+        recorded = result.steps.get(step_id(location))
+        lasts = step.manual or step.notify or (step.command and not drill.clusters)
+        if lasts and location[0] in {"setup", "steps"} and recorded and recorded.verdict is Verdict.PASSED:
+            kept.append(recorded.id)
+    return kept
+
+
+def publish(checkpoint: Checkpoint, drill: Drill | None, progress: Progress) -> DrillResult:
+    """Writes the report and the improvements from the closed record. A failure of either changes no verdict."""
+    result = drill_record.load(checkpoint.out)[-1]
+    try:
+        if drill and drill.spec.improvements:
+            from pytest_k8sha.continuity import follow_up
+
+            for line in follow_up.after_drill(drill.path.parent / drill.spec.improvements, result):
+                progress(line)
+    except (K8shaError, OSError) as error:
+        progress(f"the record is complete, but: {error}")
+    finally:
+        checkpoint.delete()
+    return result

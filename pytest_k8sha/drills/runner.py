@@ -1,0 +1,175 @@
+"""One run of a drill: clusters, set-up, steady state, steps under measurement, rollback, teardown, report."""
+
+from __future__ import annotations
+
+import re
+import threading
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha._signals import Interruption
+from pytest_k8sha.chaos.experiment import SETTLE, Aborted
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.drills import clients, conclusion, recovery
+from pytest_k8sha.drills.checkpoint import Checkpoint
+from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.environment import Environment
+from pytest_k8sha.drills.executor import Executor
+from pytest_k8sha.drills.recorder import Recorder
+from pytest_k8sha.drills.spec import SiteLoss, walk
+from pytest_k8sha.errors import Inconclusive, K8shaError
+from pytest_k8sha.fleet.run import RunFolder
+from pytest_k8sha.kube import manifests
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.settings import Settings
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from pytest_k8sha.drills.drill import Drill
+    from pytest_k8sha.providers.base import Progress
+
+
+class Runner:
+    """The record goes to a new folder in ``out/drills``. ``context`` is set once the drill has started, for a live
+    view; ``error`` is what kept it from running its steps, such as a cluster that did not start."""
+
+    def __init__(self, drill: Drill, out: Path, progress: Progress) -> None:
+        self.drill, self._out, self._progress = drill, out.absolute(), progress
+        self.context: Context | None = None
+        self.interrupted = threading.Event()
+        self.error: BaseException | None = None
+        self._clients = ExitStack()
+
+    def run(self, *, resume: bool = False) -> drill_record.DrillResult:
+        """Raises `UsageError` when the drill cannot start, `EnvironmentFailure` when its record cannot be written."""
+        with ExitStack() as stack:
+            with suppress(ValueError):  # only the main thread gets signals
+                stack.enter_context(Interruption(stopped=self.interrupted))
+            context, executor = self._open(recovery.claim(self.drill, self._say, resume=resume))
+            try:
+                self._execute(context, executor)
+            except Aborted:
+                pass
+            except BaseException as error:  # noqa: BLE001 - raised below, after the teardown
+                self.error = error
+            result = self._finish(context, executor)
+        if self.error and not isinstance(self.error, K8shaError):
+            raise self.error
+        return result
+
+    def _say(self, text: str) -> None:
+        with suppress(OSError):  # the terminal may be gone
+            self._progress(text)
+
+    def _open(self, killed: Checkpoint | None) -> tuple[Context, Executor]:
+        drill, folder = self.drill, RunFolder.create(Settings.from_environment())
+        drill_id = killed.id if killed else re.sub(r"\W+", "-", f"{drill.name}-{folder.run.id[1:]}")
+        out = killed.out if killed else self._out / "drills" / drill_id
+        checkpoint = Checkpoint(
+            id=drill_id, name=drill.name, file=drill.path, out=out, run=folder.path, owner=folder.owner
+        )
+        checkpoint.overrides = {name: order.model_dump_json() for name, order in drill.clusters.items()}
+        folder.run.secrets.update(secret for receiver in drill.receivers for secret in receiver.secrets)
+        result = (
+            drill_record.load(out)[-1] if killed else drill_record.DrillResult(drill_id, drill.plan(), _clock.wall())
+        )
+        try:
+            checkpoint.save(drill.source)
+            recorder = Recorder(result, out, folder.run, self._say)
+        except K8shaError:
+            folder.close(clean=True)
+            if not killed:
+                checkpoint.delete()
+            raise
+        done = recovery.steps_to_keep(drill, result)
+        if killed:
+            kept = f"steps {', '.join(done)} are kept, the others run again" if done else "all steps run again"
+            recorder.event("resumed", f"the drill was killed and taken back; {kept}")
+        else:
+            recorder.write(result.plan)
+        text = manifests.decoded(drill.source)
+        redacted = recorder.redactor.text(text)
+        recorder.attach("drill.yaml", drill.source if redacted == text else redacted)
+        self.context = Context(Environment(drill, folder, recorder.say), recorder, checkpoint, self.interrupted)
+        return self.context, Executor(self.context, done)
+
+    def _execute(self, context: Context, executor: Executor) -> None:
+        spec, environment = self.drill.spec, context.environment
+        context.check()
+        context.notify("start", "started", spec.scenario)
+        environment.provision()
+        for facts in environment.facts():
+            context.recorder.append("cluster", facts)
+        context.check()
+        environment.populate()
+        if any(step.switch or isinstance(step.experiment, SiteLoss) for _, step in walk(spec)):
+            environment.journal_failback()
+        if not (executor.sequence(("setup",), spec.setup) and executor.sequence(("steady_state",), spec.steady_state)):
+            return
+        if self._measure(context, executor):
+            executor.sequence(("after",), spec.steady_state)
+
+    def _measure(self, context: Context, executor: Executor) -> bool:
+        spec, monitor, complete = self.drill.spec, context.monitor, False
+        stack = self._clients
+        try:
+            if spec.probe:
+                monitor.sources.append(clients.start_probe(spec.probe, context.environment, stack))
+            if spec.ledger:
+                monitor.writes = clients.start_ledger(spec.ledger, context.environment, stack)
+                monitor.sources.append(clients.Source(monitor.writes.name, monitor.writes.samples, spec.ledger.timeout))
+            if not context.wait(monitor.is_up, SETTLE):
+                raise Inconclusive(f"the service is not up before the first step; {monitor.state()}")
+            context.armed = True
+            if executor.sequence(("steps",), spec.steps):
+                self._await_recovery(context)
+                complete = True
+        finally:
+            if context.armed:
+                context.armed = False
+                conclusion.record_measurements(context, complete=complete)
+        return complete
+
+    def _await_recovery(self, context: Context) -> None:
+        monitor, rto = context.monitor, self.drill.objectives.get("rto")
+        # From now, and not from the last fault: a probe that has died since must not pass.
+        if not context.await_recovery(_clock.now(), (rto.limit if rto else 0.0) + monitor.stable + SETTLE):
+            monitor.unrecovered = True
+            if not context.is_overdue():
+                raise Inconclusive(f"the service is not up after the last step; {monitor.state()}")
+        elif context.fault:
+            is_first = not monitor.data_losses
+            if (comparison := monitor.compare_writes(context.fault)) and is_first:
+                context.recorder.event("data complete", comparison)
+
+    def _finish(self, context: Context, executor: Executor) -> drill_record.DrillResult:
+        recorder = context.recorder
+        reason = context.abort_reason or ((str(self.error) or type(self.error).__name__) if self.error else "")
+        status: drill_record.Status = "aborted" if reason or context.stop_reason else "completed"
+        try:
+            if conclusion.conclude(recorder.result, status, reason).verdict is not Verdict.PASSED:
+                executor.roll_back()
+            context.checkpoint.rollbacks.clear()
+            context.checkpoint.save()
+        except K8shaError as error:
+            recorder.say(str(error))
+        finally:
+            self._teardown(context, reason or context.stop_reason)
+        recorder.end(conclusion.conclude(recorder.result, status, reason, context.leftovers))
+        recorder.close()
+        result = recovery.publish(context.checkpoint, self.drill, recorder.say)
+        lines = [result.end.reason, *map(conclusion.describe, result.objectives.values())]
+        context.notify("verdict", str(result.verdict), "\n".join(filter(None, lines)) or "Every step passed.")
+        return result
+
+    def _teardown(self, context: Context, abort_reason: str) -> None:
+        if abort_reason:
+            context.notify("abort", "aborted", abort_reason)
+        try:
+            self._clients.close()
+        except (K8shaError, OSError) as error:
+            context.leftovers.append(str(error))
+        finally:
+            context.leftovers += context.environment.teardown()

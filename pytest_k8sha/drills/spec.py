@@ -1,0 +1,228 @@
+"""The model of a drill file. Rules that span several fields are in `pytest_k8sha.drills.validation`."""
+
+from __future__ import annotations
+
+import shlex
+from datetime import date
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Literal
+
+from pydantic import BeforeValidator, ConfigDict, Field, TypeAdapter, WithJsonSchema, WrapValidator
+
+from pytest_k8sha._plan_file import Part
+from pytest_k8sha.chaos.spec import Seconds, Spec
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+KINDS = ("experiment", "apply", "wait", "snapshot", "restore", "switch", "verify", "command", "manual", "notify")
+STEP_LISTS = ("setup", "steady_state", "steps", "parallel", "during", "rollback")
+
+Location = tuple[str | int, ...]
+
+
+def _by_form(choose: Callable[[Any], Any]) -> WrapValidator:
+    """Validates a union as the one member that the value looks like, so that errors name fields of the file."""
+    return WrapValidator(lambda value, _: None if value is None else TypeAdapter(choose(value)).validate_python(value))
+
+
+def _wait_form(value: Any) -> Any:
+    return Condition if isinstance(value, dict) else str if value == "recovery" else Seconds
+
+
+def _experiment_form(value: Any) -> Any:
+    return Path if isinstance(value, str) else SiteLoss if isinstance(value, dict) and "lose" in value else Spec
+
+
+def _yes_or_no(value: Any) -> Any:
+    """YAML 1.1 reads a bare ``yes`` as a boolean."""
+    return ("yes" if value else "no") if isinstance(value, bool) else value
+
+
+_TEXT_OR_LIST = WithJsonSchema({"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]})
+Text = Annotated[str, Field(min_length=1)]
+Texts = Annotated[list[Text], BeforeValidator(lambda v: [v] if isinstance(v, str) else v), _TEXT_OR_LIST]
+Argv = Annotated[list[str], BeforeValidator(lambda v: shlex.split(v) if isinstance(v, str) else v), _TEXT_OR_LIST]
+Limit = Annotated[Seconds | Literal["excluded"] | None, _by_form(lambda v: str if v == "excluded" else Seconds)]
+
+
+class _Part(Part):
+    model_config = ConfigDict(coerce_numbers_to_str=True)
+
+
+class People(_Part):
+    """The roles of a drill."""
+
+    model_config = ConfigDict(str_strip_whitespace=True)
+    operator: Text = Field(description="runs the drill")
+    witness: str = Field(default="", description="watches it")
+    approver: Text = Field(description="signs the report; neither the operator nor the witness")
+    owner: str = Field(default="", description="answers for the findings (default: the operator)")
+    participants: Texts = Field(default=[])
+
+
+class Objectives(_Part):
+    """What the service must meet. The BIA gives the defaults; ``excluded`` leaves one of them out, on the record."""
+
+    rto: Limit = Field(default=None, description="recovery time objective")
+    rpo: Limit = Field(default=None, description="recovery point objective")
+    slo: str = Field(default="", description="further objectives, such as 'error_rate < 5%, p99 < 300ms'")
+    stable: Seconds = Field(default=5.0, ge=1, description="the service is back after this time without a failure")
+
+
+class _Client(_Part):
+    cluster: str = Field(default="", description="needed where the drill has several")
+    namespace: str = ""
+    rate: float = Field(default=5.0, ge=1, le=50, description="requests a second")
+    timeout: Seconds = Field(default=2.0, gt=0, le=60, description="of one request")
+
+
+class Probe(_Client):
+    """How the drill sees that the service is up: by one of url, api and ready."""
+
+    url: str = Field(default="", description="http(s)://…, tcp://… or dns://…")
+    expect: str = Field(default="", description="text that an answer of the url must contain")
+    inside: bool = Field(default=False, description="a pod of the cluster sends the requests to the url")
+    api: bool = Field(default=False, description="quorum reads from the Kubernetes API")
+    ready: str = Field(
+        default="",
+        pattern=r"^(deployment|statefulset)/[a-z0-9][a-z0-9.-]*$",
+        description="deployment/NAME or statefulset/NAME has all replicas ready; without `cluster`, on any cluster",
+    )
+
+
+class Ledger(_Client):
+    """Where the drill writes to measure data loss: one of url, api, database and failover."""
+
+    url: str = Field(default="", description="a service that takes PUT URL/BOOK/NUMBER and answers GET URL/BOOK")
+    api: bool = Field(default=False, description="ConfigMaps in a namespace of the drill")
+    database: bool = Field(default=False, description="a table in the PostgreSQL cluster of `namespace`")
+    failover: bool = Field(default=False, description="the service of the failover plan")
+
+
+class SiteLoss(_Part):
+    """A loss that the failover plan describes."""
+
+    lose: Literal["cluster", "servers", "workload", "path", "answers"]
+    hold: Seconds = Field(default=0.0, description="the least time for which the fault stays")
+
+
+class Condition(_Part):
+    """A state of an object."""
+
+    object: str = Field(pattern=r"^[^/\s]+/[^/\s]+$", description="TYPE/NAME, such as deployment/web")
+    condition: str = Field(default="", alias="for", description="as `kubectl wait --for` (default: it is ready)")
+
+
+class Snapshot(_Part):
+    """A backup that the drill takes, and deletes at its end."""
+
+    of: Literal["etcd", "manifests"]
+    name: Text = Field(description="what a restore step calls it")
+
+
+class Restore(_Part):
+    """A restore from one of snapshot, etcd and manifests."""
+
+    snapshot: str = Field(default="", description="the name of an earlier snapshot step's backup")
+    etcd: Path | None = Field(default=None, description="a snapshot file of this cluster's etcd")
+    manifests: Path | None = Field(default=None, description="a backup of manifests: folder, archive or file")
+
+
+class Manual(_Part):
+    """A question to a person."""
+
+    question: Text
+    expect: Annotated[str, BeforeValidator(_yes_or_no)] = Field(default="", description="any other answer fails")
+    by: Literal["operator", "witness", "approver"] | None = Field(default=None, description="the role that answers")
+
+
+class Step(_Part):
+    """One action, or several in parallel."""
+
+    name: Text
+    cluster: str = Field(default="", description="needed where the drill has several")
+    namespace: str = Field(default="", description="for apply, wait, verify, and the restore of manifests")
+    target: Seconds | None = Field(default=None, description="the planned duration; a longer one is a deviation")
+    timeout: Seconds = Field(default=600.0, gt=0, description="the longest that the step waits")
+    event: Literal["fault", "alarm", "decision"] | None = Field(default=None, description="its place on the timeline")
+    experiment: Annotated[Spec | SiteLoss | Path | None, _by_form(_experiment_form)] = Field(
+        default=None, description="the spec of an experiment, its file, or a loss of the failover plan"
+    )
+    apply: Path | None = Field(default=None, description="manifests, a kustomization or a chart")
+    wait: Annotated[Seconds | Literal["recovery"] | Condition | None, _by_form(_wait_form)] = None
+    snapshot: Snapshot | None = None
+    restore: Restore | None = None
+    switch: Text | None = Field(default=None, description="a member of the failover plan, or `failback`")
+    verify: Texts | None = Field(default=None, min_length=1, description="ids of checks, or pytest node ids")
+    command: Argv | None = Field(default=None, min_length=1, description="a program and its arguments; no shell")
+    manual: Manual | None = None
+    notify: Text | None = Field(default=None, description="a message to the drill's receivers")
+    parallel: list[Step] | None = Field(default=None, min_length=1, description="steps that run at the same time")
+    during: list[Step] = Field(default=[], description="steps that run while the experiment's fault is held")
+    rollback: list[Step] = Field(default=[], description="steps that undo this one when the drill does not pass")
+
+    @property
+    def kinds(self) -> list[str]:
+        return [kind for kind in (*KINDS, "parallel") if getattr(self, kind) is not None]
+
+    @property
+    def kind(self) -> str:
+        return self.kinds[0]
+
+    @property
+    def needs_cluster(self) -> bool:
+        return self.kind in {"experiment", "apply", "snapshot", "restore"} or isinstance(self.wait, Condition)
+
+    @property
+    def disrupts(self) -> bool:
+        """Whether a recovery time can be counted from this step."""
+        return self.kind in {"experiment", "switch", "restore"} or self.event == "fault"
+
+
+class DrillSpec(_Part):
+    """A drill file. Paths count from its folder."""
+
+    name: str = Field(default="", pattern=r"^\w[\w .-]{0,62}$", description="default: the name of the file")
+    scenario: Text = Field(description="what happens")
+    rationale: str = Field(default="", description="why this scenario is drilled")
+    type: Text = Field(default="functional", description="functional, tabletop, full-scale …")
+    service: str = Field(default="", description="the business service; with `bia`, one of that file")
+    bia: Path | None = Field(default=None, description="the business impact analysis with the service's objectives")
+    objectives: Objectives = Objectives()
+    scope: Texts = Field(default=[])
+    exclusions: Texts = Field(default=[])
+    people: People
+    clusters: dict[str, Any] = Field(default={}, description="as in a fleet file")
+    fleet: Path | None = Field(default=None, description="a fleet file, instead of `clusters`")
+    impact: Literal["observe", "rehearse", "exercise", "disrupt"] = Field(
+        default="observe", description="the highest impact of a step; it never raises a cluster's ceiling"
+    )
+    failover: str = Field(default="", description="a failover plan, or `example` for the bundled example service")
+    values: dict[str, str] = Field(default={}, description="fill `${name}` in the manifests of apply steps")
+    probe: Probe | None = None
+    ledger: Ledger | None = None
+    abort: Texts = Field(default=[], description="conditions such as 'downtime > 2m' or 'error_rate > 50% over 30s'")
+    setup: list[Step] = Field(default=[], description="steps before the measurement starts")
+    steady_state: list[Step] = Field(default=[], description="steps that must pass before and after `steps`")
+    steps: list[Step] = Field(min_length=1)
+    notify: Texts = Field(default=[], description="receivers, each as env:VARIABLE or file:PATH")
+    improvements: Path | None = Field(default=None, description="the file in which findings are opened as improvements")
+    verifies: Texts = Field(default=[], description="ids of the improvements that this drill verifies")
+    scheduled: str = Field(default="", description="the drill's name in the calendar, where it differs")
+    next_date: date | None = None
+    retention: str = Field(default="", description="how long the evidence is kept")
+
+
+def walk(parent: DrillSpec | Step, location: Location = ()) -> Iterator[tuple[Location, Step]]:
+    """Every step below ``parent`` with its location in the file, in the order in which they start."""
+    for key in STEP_LISTS:
+        for index, step in enumerate(getattr(parent, key, None) or ()):
+            yield (*location, key, index), step
+            yield from walk(step, (*location, key, index))
+
+
+def step_id(location: Location) -> str:
+    """``2``; ``2.1`` inside step 2; ``2.rollback.1``; ``setup.1``; ``before.1``, ``after.1`` for the steady state."""
+    parts = [str(part + 1) if isinstance(part, int) else part.replace("steady_state", "before") for part in location]
+    return ".".join(part for part in parts if part not in {"steps", "parallel", "during"})

@@ -1,0 +1,65 @@
+"""Collects ``*.drill.yaml`` as tests."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from pytest_k8sha.drills import files
+from pytest_k8sha.drills.conclusion import describe
+from pytest_k8sha.drills.runner import Runner
+from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.model import Impact, Verdict
+from pytest_k8sha.plugin import session as sessions
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from pytest_k8sha.drills.drill import Drill
+
+
+class DrillFile(pytest.File):
+    """A mistake in the file is a collection error, so no drill starts."""
+
+    def collect(self) -> Iterator[pytest.Item]:
+        option, session = self.config.option, sessions.of(self.config)
+        overrides = session.spec.clusters if session and (option.k8sha_cluster or option.k8sha_fleet) else None
+        try:
+            drill = files.load(self.path, overrides)
+        except K8shaError as error:
+            raise self.CollectError(str(error)) from error
+        yield DrillItem.from_parent(self, name=drill.name, drill=drill)
+
+
+class DrillItem(pytest.Item):
+    """Passes when the drill does. Each drill has its own run, record and report."""
+
+    def __init__(self, *, drill: Drill, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+        self.drill = drill
+        limit = self.config.option.k8sha_impact or self.config.getini("k8sha_impact")
+        if limit and drill.impact > Impact.parse(limit):
+            self.add_marker(pytest.mark.skip(f"not evaluated: the drill needs {drill.impact}, the run allows {limit}"))
+        if self.config.getoption("capture", "no") != "no" and any(step.manual for _, step in drill.planned_steps()):
+            self.add_marker(pytest.mark.skip("not evaluated: the drill has manual steps; -s shows their questions"))
+
+    def runtest(self) -> None:
+        out = self.config.invocation_params.dir / (self.config.option.k8sha_out or "k8sha-out")
+        runner = Runner(self.drill, out, print)
+        try:
+            result = runner.run()
+        except K8shaError as error:
+            raise pytest.fail.Exception(str(error), pytrace=False) from None
+        if runner.interrupted.is_set():
+            raise KeyboardInterrupt
+        self.user_properties += [(name, describe(objective)) for name, objective in result.objectives.items()]
+        self.user_properties.append(("record", str(result.records[0].path)))
+        for leftover in result.end.leftovers:
+            self.warn(pytest.PytestWarning(f"remains: {leftover}"))
+        if result.verdict is not Verdict.PASSED:
+            pytest.fail(f"{result.verdict}: {result.end.reason}", pytrace=False)
+
+    def reportinfo(self) -> tuple[Path, int, str]:
+        return self.path, 0, f"drill {self.name}"

@@ -1,0 +1,54 @@
+"""The plugin of the pytest process that a drill's verify step starts: it joins the drill's run and lists outcomes."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.model import Verdict
+
+if TYPE_CHECKING:
+    import pytest
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--k8sha-join", type=Path, help="the folder of the run whose clusters the tests use")
+    parser.addoption("--k8sha-outcomes", type=Path, help="the file for name, verdict and reason of each test")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(Outcomes(config.option.k8sha_outcomes), "k8sha-outcomes")
+
+
+@dataclass(frozen=True)
+class Outcomes:
+    """Writes a line for each test, and for each module that was skipped as a whole."""
+
+    path: Path
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.skipped:
+            self._write(report.nodeid, Verdict.NOT_EVALUATED, _reason(report))
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if result := getattr(report, "k8sha", None):
+            self._write(result["check"] or report.nodeid, result["verdict"], result["reason"])
+        elif report.skipped:
+            self._write(report.nodeid, Verdict.NOT_EVALUATED, _reason(report))
+        elif report.when == "call":
+            self._write(report.nodeid, report.outcome, _reason(report))
+        elif report.failed:
+            self._write(report.nodeid, Verdict.INCONCLUSIVE, _reason(report))
+
+    def _write(self, name: str, verdict: str, reason: str) -> None:
+        with self.path.open("a") as file:
+            file.write(json.dumps([name, verdict, reason]) + "\n")
+
+
+def _reason(report: pytest.TestReport | pytest.CollectReport) -> str:
+    if isinstance(report.longrepr, tuple):
+        return report.longrepr[2]
+    crash = getattr(report.longrepr, "reprcrash", None)
+    return str(crash.message if crash else report.longreprtext).partition("\n")[0]

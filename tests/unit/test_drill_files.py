@@ -1,0 +1,108 @@
+"""Drill files: every mistake is reported before anything runs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import jsonschema
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from pytest_k8sha.cli import schema
+from pytest_k8sha.cli.app import app
+from pytest_k8sha.cli.drill_new import SCENARIOS
+from pytest_k8sha.drills import files
+from pytest_k8sha.errors import FileProblems
+from pytest_k8sha.settings import bundled
+from tests.drill_files import drill_file
+
+BIA = bundled("fixtures", "continuity", "bia.yaml")
+FAULT = "{name: f, experiment: {action: kill, pods: {namespaces: [shop]}}}"
+LOCAL = "clusters: {east: {}}\nimpact: disrupt\n"
+TEN_MISTAKES = """\
+scenario: ten mistakes
+people: {operator: Ada Okafor, approver: ada  okafor}
+objectives: {rto: 60}
+clusters: {east: {ceiling: observe}}
+impact: disrupt
+exclusion: [volumes]
+steps:
+- {name: runs first, command: touch ran}
+- {name: a, experiment: {action: kill, pods: {namespaces: [shop]}}}
+- {name: b, apply: absent.yaml}
+- {name: c, wait: 5}
+- {name: d, wait: 1s, notify: hello}
+- {name: e, restore: {snapshot: never}}
+- {name: f, cluster: eats, wait: {object: deployment/web}}
+- {name: g, parallel: [{name: h, command: no-such-program}]}
+"""
+
+
+def test_ten_mistakes_are_reported_and_nothing_runs(tmp_path: Path) -> None:
+    """Mistakes of form and of meaning come together, each with line and field."""
+    path = tmp_path / "bad.drill.yaml"
+    path.write_text(TEN_MISTAKES)
+    result = CliRunner().invoke(app, ["drill", "run", str(path), "--out", str(tmp_path / "out")])
+    assert (result.exit_code, list(tmp_path.iterdir())) == (2, [path])
+    for expected in (
+        "10 mistakes",
+        ":2: people.approver: 'ada  okafor' is also the operator",
+        ":3: objectives.rto: 60 has no unit",
+        ":6: exclusion: unknown key here; did you mean 'exclusions'",
+        ":9: steps.1.experiment: this needs disrupt, above the ceiling observe of cluster east",
+        ":10: steps.2.apply: no such file",
+        ":11: steps.3.wait: 5 has no unit",
+        ":12: steps.4: a step has exactly one of",
+        ":13: steps.5.restore: no earlier step takes this snapshot",
+        ":14: steps.6.cluster: the drill has no such cluster: 'eats'; did you mean 'east'",
+        ":15: steps.7.parallel.0.command: no such executable",
+    ):
+        assert expected in result.output
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ("steps: [{name: a, wait: 1s}]", "nothing can fail this drill"),
+        ("steps: []", "at least 1 item"),
+        ("steps: [3]\n7: x", "a mapping is expected"),
+        ("steps: [{name: a, command: 'true && false'}]", "no shell runs"),
+        ("steps: [{name: a, verify: APP-ACC-001}]", "unknown check"),
+        ("notify: https://hooks.example/key\nsteps: [{name: a, notify: b}]", "is a secret"),
+        (f"clusters: {{east: {{}}}}\nsteps: [{FAULT}]", "above the drill's impact observe"),
+        (f"clusters: {{east: {{nodez: 3}}}}\nsteps: [{FAULT}]", ":3: clusters.east.nodez"),
+        (f"{LOCAL}objectives: {{rto: 1m}}\nsteps: [{FAULT}]", "nothing measures the service"),
+        (f"{LOCAL}objectives: {{rto: 1m}}\nprobe: {{api: true}}\nsteps: [{{name: a, wait: 1s}}]", "no step is a fault"),
+        (f"{LOCAL}bia: {BIA}\nservice: 网上商店\nprobe: {{api: true}}\nsteps: [{FAULT}]", "measures the data loss"),
+        (f"{LOCAL}bia: {BIA}\nservice: 网上商店\nobjectives: {{rto: 1h}}\nsteps: [{FAULT}]", "the 30m of the BIA"),
+        (f"{LOCAL}steps: [{{name: a, switch: west}}]", "needs a failover plan"),
+    ],
+)
+def test_drill_that_could_not_show_its_claim_is_refused(tmp_path: Path, body: str, message: str) -> None:
+    """Each rule names its cause."""
+    with pytest.raises(FileProblems, match=message):
+        files.load(drill_file(tmp_path, body))
+
+
+def test_bundled_drills_are_valid() -> None:
+    """The ten bundled drills pass the check and the published schema."""
+    paths = sorted(bundled("fixtures", "drills").glob("*.drill.yaml"))
+    validator = jsonschema.Draft202012Validator(schema.of("drill"))
+    assert len(paths) == 10
+    for path in paths:
+        validator.validate(yaml.safe_load(path.read_text()))
+        assert files.load(path).duration(longest=False) > 0
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_new_writes_a_valid_drill(scenario: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Five answers give a drill with the objectives of the BIA; a bad answer is asked again."""
+    monkeypatch.chdir(tmp_path)
+    answers = [scenario, "网上商店", "60", str(BIA), "Ada: ops", "ada: ops", "no"]
+    result = CliRunner().invoke(app, ["drill", "new"], input="\n".join(answers) + "\n")
+    assert result.exit_code == 0, result.output
+    plan = files.load(Path("drills", f"{scenario}.drill.yaml")).plan()
+    assert (plan.people.operator, plan.people.approver, plan.service) == ("Ada: ops", "no", "网上商店")
+    assert [objective.limit for objective in plan.objectives[:1]] == ([] if scenario == "tabletop" else [1800])
+    assert ("the RPO is not measured" in plan.exclusions) == (len(plan.objectives) == 1)

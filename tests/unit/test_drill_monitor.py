@@ -1,0 +1,100 @@
+"""RTO and RPO of a drill, from samples with a known outage."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+import pytest
+
+from pytest_k8sha import _clock
+from pytest_k8sha.chaos.abort import Abort
+from pytest_k8sha.drills.clients import Source, Writes
+from pytest_k8sha.drills.monitor import Monitor
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.probes import writes
+from pytest_k8sha.probes.ledger import Ledger
+from pytest_k8sha.probes.objective import Clause
+from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.probes.sample import Outcome, Sample
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+RTO, RPO = Clause("rto", "<=", 30, ""), Clause("rpo", "<=", 0, "")
+
+
+def monitor(is_down: Callable[[float], bool], *faults: float, outcome: Outcome = Outcome.ERROR) -> Monitor:
+    """Of 100 seconds with five samples each."""
+    samples = [Sample(k, k / 5, k / 5, k / 5 + 0.01, outcome if is_down(k / 5) else Outcome.OK) for k in range(1, 500)]
+    return Monitor(5, [Source("probe", samples.copy, 1)], faults=[Fault("fault", at, at) for at in faults])
+
+
+@pytest.mark.parametrize(
+    ("measured", "seconds", "verdict"),
+    [
+        pytest.param(monitor(lambda t: 10 <= t < 30, 10), 20, Verdict.PASSED, id="in time"),
+        pytest.param(monitor(lambda t: 10 <= t < 50, 10, 30), 40, Verdict.FAILED, id="a switch restarts no clock"),
+        pytest.param(monitor(lambda t: 10 <= t < 15 or 60 <= t < 70, 10, 60), 10, Verdict.PASSED, id="failback"),
+        pytest.param(monitor(lambda t: 10 <= t < 50 and t % 3 == 0, 10, 32), 48.1 - 10, Verdict.FAILED, id="flaps"),
+        pytest.param(monitor(lambda t: t >= 90, 90), 1000, Verdict.INCONCLUSIVE, id="not back yet"),
+        pytest.param(monitor(lambda t: 9 < t < 60, 10, outcome=Outcome.MISSED), 40, Verdict.INCONCLUSIVE, id="blind"),
+    ],
+)
+def test_recovery_time(measured: Monitor, seconds: float, verdict: Verdict) -> None:
+    """The interval holds the true recovery time."""
+    measurement = measured.measure(RTO)
+    assert measurement.value
+    assert (seconds in measurement.value, measurement.verdict) == (True, verdict)
+
+
+def test_removing_the_fault_is_no_recovery() -> None:
+    """A service that came back because the drill ended the fault has not met its RTO."""
+    measured = monitor(lambda t: 10 <= t < 15, 10, 15)
+    measured.unrecovered = True
+    assert measured.measure(RTO).verdict is Verdict.INCONCLUSIVE
+
+
+def test_partial_outage_is_not_up() -> None:
+    """A few successes between failures are no recovery, and neither are old ones."""
+    assert monitor(lambda t: t < 90).is_up(10, settled=True)
+    assert not monitor(lambda t: t % 4 == 0).is_up(10)
+    assert not monitor(lambda _: False).is_up(100)
+
+
+def test_silent_probe_aborts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An abort condition without fresh data ends the drill."""
+    measured, abort = monitor(lambda _: False), Abort.parse("downtime > 5s")
+    monkeypatch.setattr(_clock, "now", lambda: 100.0)
+    assert not measured.abort_reason(abort)
+    monkeypatch.setattr(_clock, "now", lambda: 200.0)
+    assert "no data" in measured.abort_reason(abort)
+
+
+@dataclass
+class Store:
+    records: list[writes.Record] = field(default_factory=list)
+
+    def write(self, seq: int, payload: bytes) -> writes.Outcome:
+        self.records.append(writes.Record(seq, payload))
+        return writes.Outcome.OK
+
+    def read(self) -> list[writes.Record]:
+        return self.records
+
+
+@pytest.mark.parametrize(("lost", "verdict"), [(None, Verdict.PASSED), (0, Verdict.FAILED), (2, Verdict.FAILED)])
+def test_one_lost_write_misses_an_rpo_of_zero(tmp_path: Path, lost: int | None, verdict: Verdict) -> None:
+    """Also when it was acknowledged after the fault, and a later comparison finds nothing new."""
+    ledger, store, fault = Ledger.open(tmp_path / "ledger"), Store(), Fault("fault", _clock.now())
+    for _ in range(3):
+        with ledger.write() as attempt:
+            attempt.outcome = store.write(attempt.seq, attempt.payload)
+    ledger.close()
+    if lost is not None:
+        del store.records[lost]
+    measured = Monitor(5, writes=Writes("writes", ledger, store))
+    measured.compare_writes(fault)
+    assert "0 lost" in measured.compare_writes(fault)
+    assert measured.measure(RPO).verdict is verdict
