@@ -55,6 +55,10 @@ class Outcome:
     def exit_code(self, code: int) -> int:
         """The exit code of the command. Only a 1 depends on the level and on what is accepted: any other one says that
         the run did not do its work."""
+        from pytest_k8sha.reports.threshold import is_open
+
+        if code == 0 and self.level == "new" and any(map(is_open, self.model.results)):
+            code = 1  # to pytest, a check that has lost a right is skipped
         if code != 1 or (self.level == "any" and not self.exceptions):
             return code
         return 1 if self.reasons else 0
@@ -75,6 +79,7 @@ class Outcome:
         """The summary for a person."""
         from pytest_k8sha.cli import console
         from pytest_k8sha.model import Verdict
+        from pytest_k8sha.reports.missing_rights import missing_right
         from pytest_k8sha.reports.summary import accepted, changes, lines, worst
 
         console.say()
@@ -87,7 +92,7 @@ class Outcome:
             console.say(f"  {row.severity or 'unrated':<8}  {row.cluster}  {row.check or ''}  {row.title}")
             rest = f" (and {row.more} more)" if row.more else ""
             console.say(f"            {_cut(f'{row.subject}: {row.seen}' if row.subject else row.seen)}{rest}")
-        unsure = self.model.with_verdict(Verdict.INCONCLUSIVE)
+        unsure = [result for result in self.model.with_verdict(Verdict.INCONCLUSIVE) if not missing_right(result)]
         if unsure:
             console.say("\nwhat could not be judged:")
         for result in unsure[:WORST]:

@@ -36,7 +36,7 @@ ZONE = "topology.kubernetes.io/zone"
 _AT_LEAST = re.compile(r"(nodes|zones|members)>=(\d+)")
 _WORD = re.compile(r"(api|kind|nodes|faults|can|audit|admission|etcd|storage):.+|metrics")
 
-
+UNKNOWN = "it is not known whether this cluster has that"
 PATIENCE = 10.0
 """Seconds in which a read is tried again that a busy or restarting API server refused."""
 
@@ -68,7 +68,7 @@ class Capabilities:
                 continue
             unknown = _reason(need, self.unread) or _reason(need, self.forbidden)
             if unknown:
-                reasons.append(f"needs {need}, and it is not known whether this cluster has that: {unknown}")
+                reasons.append(f"needs {need}, and {UNKNOWN}: {unknown}")
             elif at_least:
                 reasons.append(f"needs {need}, and this cluster has {have}")
             else:

@@ -17,6 +17,7 @@ from pytest_k8sha.fleet.journalled_storage import JournalledStorage
 from pytest_k8sha.kube import kubeconfig
 from pytest_k8sha.kube.client import Client
 from pytest_k8sha.kube.list_cache import Snapshot
+from pytest_k8sha.kube.retries import Retries
 from pytest_k8sha.kubectl.images import replaced
 from pytest_k8sha.kubectl.node_images import NodeImages
 from pytest_k8sha.kubectl.sources import read
@@ -69,6 +70,7 @@ class Cluster(Verbs):
         self.run = run
         self.journal = journal
         self._private = private
+        self.retries = Retries()
         self.ceiling = state.ceiling if ceiling is None else ceiling
         self.metadata_service = metadata_service or (NOWHERE if state.made else METADATA_SERVICE)
         """The address of the cloud's metadata service, or `NOWHERE`: a cluster that was made for a run is in no cloud,
@@ -91,6 +93,11 @@ class Cluster(Verbs):
         """A folder (0700) for keys that must be files."""
         return self._private
 
+    @property
+    def only_read(self) -> bool:
+        """Whether the run did not make the cluster, and can change nothing on it."""
+        return not self.state.made and self.ceiling < Impact.EXERCISE
+
     def __repr__(self) -> str:
         return f"<Cluster {self.name}, {self.state.provider}, up to {self.ceiling}>"
 
@@ -104,6 +111,7 @@ class Cluster(Verbs):
             private=self._private,
             who="administrator",
         )
+        client.retries = self.retries
         if not self.state.made and self.ceiling > Impact.REHEARSE:
             # A context's name may point to another cluster tomorrow; its uid does not.
             expected_uid = self.state.options.get("uid")

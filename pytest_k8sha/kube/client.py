@@ -1,7 +1,7 @@
 """The only module that sends requests to Kubernetes: raw JSON over the connection pool of ``kubernetes.client``.
 
-The typed models are never used: they cost seconds on large lists and refuse what real servers send. Hidden retries are
-off, since a retry would turn an outage into a success. Works with the client's releases 36 and 37.
+The typed models are never used: they cost seconds on large lists and refuse what real servers send. Retries are off
+(but see `retries`), since one would turn an outage into a success. Works with the client's releases 36 and 37.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ import json
 import ssl
 import threading
 from collections import deque
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
@@ -21,6 +20,8 @@ from pytest_k8sha.errors import ApiError, Inconclusive, TransportError
 from pytest_k8sha.kube import connection, responses, tls
 from pytest_k8sha.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.kube.resources import Resource
+from pytest_k8sha.kube.responses import Answer as Answer
+from pytest_k8sha.kube.retries import Retries
 from pytest_k8sha.model import nonce
 
 if TYPE_CHECKING:
@@ -38,16 +39,6 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not what it c
 CONNECT_TIMEOUT = 5.0
 
 _CONTENT_TYPES = {"PATCH": "application/merge-patch+json"}
-
-
-@dataclass(frozen=True)
-class Answer:
-    """What the server answered. The names of ``headers`` are in lower case; the ``body`` of a refusal has its reason
-    and message."""
-
-    status: int
-    headers: Mapping[str, str]
-    body: Any
 
 
 class _Lease:
@@ -87,7 +78,7 @@ class Client:
         if not self.impersonates:
             self._headers.extend(getattr(make, "impersonation", ()))
         self._headers.setdefault("User-Agent", f"pytest-k8sha/{__version__} (run {guard.run.id})")
-        self.who = who
+        self.who, self.retries = who, Retries()
         self._discovery = discovery
         if guard.look is None:
             guard.look = self.look
@@ -158,9 +149,13 @@ class Client:
         when the request is above the cluster's ceiling.
         """
         ticket = self.guard.admit(method, path, query, body)
-        try:
+
+        def send() -> Any:
             response = self._send(method, path, query, ticket.body, content_type, headers, timeout, stream=False)
-            answer = responses.decoded(method, path, response)
+            return responses.decoded(method, path, response)
+
+        try:
+            answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()  # a probe has its own
         except ApiError as error:
             # A 5xx may come after the object was stored; only a refusal says that nothing was made.
             self.guard.settle(ticket, method, path, None, refused=400 <= error.status < 500)
@@ -277,7 +272,9 @@ class Client:
             headers["Impersonate-Uid"] = uid
         for key, value in (extra or {}).items():
             headers.add(f"Impersonate-Extra-{key}", value)
-        return self._derive(self._make, headers, who=user)
+        other = self._derive(self._make, headers, who=user)
+        vars(other).update(_local=self._local, _idle=self._idle, retries=self.retries)
+        return other
 
     def with_token(self, token: str, *, who: str) -> Client:
         """The same server with a bearer token instead of this identity's credentials."""

@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+import marshal
 import threading
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from pytest_k8sha.errors import ApiError
+from pytest_k8sha.model import Impact
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable
+
     from pytest_k8sha.kube.client import Client
+
+Objects = list[dict[str, Any]]
+T = TypeVar("T")
 
 
 @dataclass
@@ -17,20 +26,63 @@ class Snapshot:
     client: Client
     turn: int = 0
     """How often it was forgotten: what was true before may not be any more."""
-    _lists: dict[tuple[str, str], list[dict[str, Any]]] = field(default_factory=dict)
+    _lists: dict[tuple[str, str], dict[str, Objects]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
+    _derived: dict[Hashable, Any] = field(default_factory=dict)
 
-    def list(self, api_version: str, kind: str, namespace: str = "") -> list[dict[str, Any]]:
+    def list(self, api_version: str, kind: str, namespace: str = "") -> Objects:
         """All objects of a kind, in every namespace or in one. Do not change what it returns."""
         with self._lock:
             key = (api_version, kind)
             if key not in self._lists:
-                self._lists[key] = self.client.resource(api_version, kind).list()
-            items = self._lists[key]
-        return [i for i in items if i["metadata"].get("namespace") == namespace] if namespace else items
+                by_namespace = {"": self.client.resource(api_version, kind).list(each_page=_share_equal_parts)}
+                for item in by_namespace[""]:
+                    if name := item["metadata"].get("namespace"):
+                        by_namespace.setdefault(name, []).append(item)
+                self._lists[key] = by_namespace
+            return self._lists[key].get(namespace, [])
+
+    @property
+    def read_only(self) -> bool:
+        """Whether a bundled check observes an existing cluster. Then one look serves all; other callers may poll."""
+        return self.client.retries.enabled and self.client.guard.ceiling is Impact.OBSERVE
+
+    def current(self, api_version: str, kind: str, namespace: str = "") -> Objects:
+        """As `list` in a read-only run. In any other, and for a login with rights in the namespace alone, the server is
+        asked."""
+        if self.read_only:
+            try:
+                return self.list(api_version, kind, namespace)
+            except ApiError as error:
+                if error.status != 403 or not namespace:
+                    raise
+        return self.client.resource(api_version, kind).list(namespace)
+
+    def derived(self, key: Hashable, compute: Callable[[], T]) -> T:
+        """What ``compute`` returns; a read-only run keeps it under ``key``. An error is not kept."""
+        if not self.read_only:
+            return compute()
+        value: T = self._derived[key] if key in self._derived else self._derived.setdefault(key, compute())
+        return value
 
     def forget(self) -> None:
         """The next look asks the server again."""
         with self._lock:
             self._lists.clear()
+            self._derived.clear()
             self.turn += 1
+
+
+def _share_equal_parts(page: Objects) -> None:
+    """Makes equal parts of the objects of a long page one object in memory: the pods of a workload hardly differ."""
+    parts: dict[bytes, Any] = {}
+
+    def share(parent: Any) -> None:
+        for key, value in parent.items() if type(parent) is dict else enumerate(parent):
+            # Version 2 writes equal values alike, and tells 1 from True.
+            parent[key] = parts.setdefault(marshal.dumps(value, 2), value)
+            if parent[key] is value and type(value) in {dict, list}:
+                share(value)
+
+    for item in page if len(page) >= 100 else ():
+        share(item)

@@ -8,7 +8,7 @@ from pytest_k8sha.errors import ApiError
 from pytest_k8sha.model import LABEL_RUN, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping
 
     from pytest_k8sha.kube.discovery import Kind, Requests
     from pytest_k8sha.kube.watch import Event
@@ -43,7 +43,14 @@ class Resource:
                 return None
             raise
 
-    def list(self, namespace: str = "", *, labels: str | None = None, fields: str | None = None) -> list[Object]:
+    def list(
+        self,
+        namespace: str = "",
+        *,
+        labels: str | None = None,
+        fields: str | None = None,
+        each_page: Callable[[list[Object]], None] | None = None,
+    ) -> list[Object]:
         """All objects, page by page. Each carries its kind and apiVersion, which lists leave out. When the server has
         forgotten the state that the first page was of, all are listed anew at once, as client-go does."""
         items: list[Object] = []
@@ -57,6 +64,8 @@ class Resource:
                 items.clear()
                 query.update({"continue": None, "limit": None})
                 continue
+            if each_page:
+                each_page(answer.get("items") or [])
             items += answer.get("items") or []
             query["continue"] = answer.get("metadata", {}).get("continue")
             if not query["continue"]:

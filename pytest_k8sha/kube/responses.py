@@ -3,15 +3,28 @@
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.errors import ApiError, TransportError
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     import urllib3
 
 LONGEST_MESSAGE = 20_000
 """Characters of an answer that is no Status, such as the list of ``/readyz?verbose``, that an error carries."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What the server answered. The names of ``headers`` are in lower case; the ``body`` of a refusal has its reason
+    and message."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: Any
 
 
 def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:

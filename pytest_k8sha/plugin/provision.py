@@ -60,8 +60,12 @@ def fleet(session: Session) -> Fleet:
                 settled(session, patient=True)  # a check may look at every namespace
             _provide(session, folder)
             opened = _open(session, folder)
+            for cluster in opened.values():
+                cluster.retries.enabled = cluster.only_read
             _reach(session, opened)
             _set_up(session, opened)
+            for cluster in opened.values():
+                cluster.retries.enabled = False
         session.provided = True
         _limit(session, opened)
         session.config.hook.pytest_k8sha_fleet(config=session.config, fleet=opened)
@@ -226,9 +230,10 @@ def _facts(session: Session, cluster: Cluster) -> dict[str, Any]:
 
 
 def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
-    """The tenants of a cluster. Where none is declared, the first process that asks makes two from the good template.
+    """The tenants of a cluster. Where none is declared, the first process that asks makes two from the good template;
+    or, for checks on an existing cluster that may not be written to, finds them as `k8sha tenants find` does.
 
-    Raises `NotEvaluated` when that is above the ceiling, `Inconclusive` when the cluster refuses it.
+    Raises `NotEvaluated` when there are none, `Inconclusive` when the cluster refuses it.
     """
     declared = session.readiness(cluster.name).tenants
     if declared:
@@ -236,6 +241,8 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
     file = f"tenants-{cluster.name}.json"
     path = session.folder.path / file
     with FileLock(path.with_suffix(".lock"), timeout=LOCK_DEADLINE):
+        if not path.exists() and session.finds_tenants(cluster):
+            session.save(file, _proposed(session, cluster))
         if not path.exists():
             with session.progress.during(f"{cluster.name}: creating two tenants"):
                 session.save(file, _fresh(session.models, cluster))
@@ -243,6 +250,19 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
     if data["problem"]:
         raise (NotEvaluated if data["refused"] else Inconclusive)(data["problem"])
     return [session.models.describe(cluster, TenantOrder.model_validate(order)) for order in data["tenants"]]
+
+
+def _proposed(session: Session, cluster: Cluster) -> dict[str, Any]:
+    from pytest_k8sha.tenancy import unmapped
+
+    try:
+        orders, note = unmapped.proposed(cluster)
+        prepared = [order.model_dump(mode="json") for order in session.models.prepare(orders)]
+    except K8shaError as error:
+        problem = f"no tenants were found on cluster {cluster.name}: {error}"
+        return {"problem": problem, "refused": isinstance(error, NotEvaluated), "tenants": []}
+    session.progress.say(note)
+    return {"problem": "", "refused": False, "tenants": prepared, "notes": [note]}
 
 
 def _fresh(models: Models, cluster: Cluster) -> dict[str, Any]:

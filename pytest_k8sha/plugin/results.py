@@ -123,6 +123,8 @@ class Results:
 
     def before_end(self) -> None:
         """While the run's folder is still there: what is known of clusters that had no result, and notes."""
+        for path in sorted(self.session.folder.path.glob("tenants-*.json")):
+            self.session.notes += json.loads(path.read_text()).get("notes", [])
         for path in sorted(self.session.folder.path.glob("ready-*.json")):
             name = path.stem.removeprefix("ready-")
             self.session.notes += json.loads(path.read_text()).get("notes", [])

@@ -301,9 +301,16 @@ class Session:
     def tenants(self, cluster: Cluster) -> list[Tenant]:
         return self._provisioner.tenants(self, cluster)
 
+    def finds_tenants(self, cluster: Cluster) -> bool:
+        """Whether tenants that are not declared are looked for on the cluster, since none can be made there."""
+        return self.checks and cluster.only_read
+
     def unpromised(self, name: str, requirements: Iterable[str]) -> list[str]:
         """What the models of the cluster's tenants do not promise, in words; nothing where tenants are made anew."""
-        orders = self.readiness(name).tenants or [self._ordinary]
+        orders = self.readiness(name).tenants
+        if not orders and self.finds_tenants(cluster := self.cluster(name)):
+            orders = [tenant.order.model_dump() for tenant in self.tenants(cluster) if tenant.order]
+        orders = orders or [self._ordinary]
         return [
             f"tenant {order['name']} is not promised {requirement} (model {order['model']})"
             for requirement in requirements

@@ -24,10 +24,12 @@ from pytest_k8sha.plugin.failure_text import Body, compose
 from pytest_k8sha.plugin.item_state import Case, Needs, case_of, renew
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, demand
 from pytest_k8sha.safety.json_values import plain
+from pytest_k8sha.settings import bundled
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
 
+    from pytest_k8sha.kube.retries import Retries
     from pytest_k8sha.plugin.session import Session
 
 PASSED_KEPT = 50
@@ -48,6 +50,7 @@ class Verdicts:
 
     def __init__(self, session: Session) -> None:
         self.session = session
+        self._retrying: list[Retries] = []
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         """Decides before any fixture is made whether the test applies; makes the fleet when it is the first one."""
@@ -70,6 +73,9 @@ class Verdicts:
         demand(session, case, names)
         for name in names:
             cluster = session.cluster(name)
+            if cluster.only_read and _is_bundled(case):
+                cluster.retries.enabled = True
+                self._retrying.append(cluster.retries)
             if needs.impact and needs.impact > cluster.ceiling:
                 raise NotEvaluated(
                     f"has the impact {needs.impact}, and cluster {name} may be used up to {cluster.ceiling}",
@@ -109,6 +115,9 @@ class Verdicts:
         case.duration += call.duration
         if call.when == "teardown":
             self._forgive(case, call, report)
+            while self._retrying:
+                retries = self._retrying.pop()
+                retries.enabled, retries.repeated = False, 0
         elif not case.concluded:
             self._conclude(case, call, report)
         return report
@@ -130,6 +139,8 @@ class Verdicts:
         if isinstance(error, (KeyboardInterrupt, pytest.exit.Exception)):
             return
         case.concluded = True
+        if repeated := sum(retries.repeated for retries in self._retrying):
+            case.judge.measure("requests repeated", repeated, "requests")
         unusable = call.excinfo and (call.excinfo.value.__cause__ or call.excinfo.value)
         if isinstance(unusable, Unusable):
             setattr(report, ATTRIBUTE, self.session.redact(unusable.clusters))
@@ -263,6 +274,10 @@ def _mistaken(case: Case, error: NotEvaluated) -> bool:
     can do without, its markers say."""
     impossible = isinstance(error, (KindNotServed, NodesSimulated))
     return case.spec is None and (impossible or isinstance(error.__cause__, ImpactRefused))
+
+
+def _is_bundled(case: Case) -> bool:
+    return case.spec is not None and case.item.path.resolve().is_relative_to(bundled("suites"))
 
 
 def _chosen(error: BaseException) -> bool:

@@ -28,6 +28,8 @@ _MADE_BY_CHECKS = "k8sha(?:-[a-z]+)*|acme|globex|app|claim|pod|probe|pv|secret|s
 _NONCE_OF_CHECKS = re.compile(rf"\b((?:{_MADE_BY_CHECKS})-)[0-9a-f]{{10}}\b")
 _LOCAL_PORT = re.compile(r"\b((?:192\.0\.2\.\d+|127\.0\.0\.1):)\d+\b")
 """Local clusters listen on other ports in each run."""
+_EQUAL_NAMESPACES = re.compile(r"\bin [a-z0-9-]+ and \d+ more(?=, where they have the same bindings)")
+"""A right that a ClusterRoleBinding gives is the same finding when a tenant comes or goes."""
 _DATE = re.compile(r"\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?")
 _UNITS = r"ms|s|min|h|(?:second|minute|hour|day|request|write|error|attempt)s?|[KMG]iB"
 _MEASURED = re.compile(rf"(?<![\w.])\d[\d.,]*(?: of \d[\d.,]*)?(?= ?(?:%|(?:{_UNITS})\b))")
@@ -52,6 +54,7 @@ class Offender:
     """When a run first had it, as far as the records say."""
     accepted: str = ""
     """How an exception accepts it; empty where none does."""
+    remedy: str = ""
 
 
 def offenders(model: ReportModel, foreign: Collection[str] = ()) -> Iterator[Offender]:
@@ -80,6 +83,7 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
             cause=cause,
             since=finding.since or result.started,
             accepted=finding.accepted,
+            remedy=finding.remedy or result.remedy,
         )
 
 
@@ -101,6 +105,7 @@ def stable(text: str, *, foreign: bool = False) -> str:
     """
     text = _POD.sub(f"-{VARIES}", " ".join(text.split()))
     text = _NONCE_OF_CHECKS.sub(rf"\1{VARIES}", text) if foreign else _NONCE.sub(VARIES, text)
+    text = _EQUAL_NAMESPACES.sub(f"in {VARIES}", text)
     return _LOCAL_PORT.sub(rf"\1{VARIES}", text)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.fleet.capabilities import UNKNOWN
 from pytest_k8sha.model import Severity, Verdict
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.findings import offenders
@@ -26,7 +27,7 @@ def reasons(
 
     A run that proves nothing, or not all that it was to prove, fails at every level.
     """
-    problems = _unproved(model)
+    problems = unproved(model)
     if level == "new":
         return problems + _new(model, earlier, exceptions)
     least = Severity[level.upper()] if level != "any" else 0
@@ -36,7 +37,8 @@ def reasons(
     return problems + _counts((len(failed), "failed result"), (len(unjudged), "inconclusive result"))
 
 
-def _unproved(model: ReportModel) -> list[str]:
+def unproved(model: ReportModel) -> list[str]:
+    """Why the run does not prove all that it was to prove."""
     problems = {
         "the record was changed": not model.verified,
         "the run did not come to its end": model.crashed or model.interrupted,
@@ -56,7 +58,7 @@ def _new(model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions
         changes = compare(model, earlier)
         findings = {offender.id for offender in changes.findings_new}
         before = {_key(result): result for result in earlier.results if result.cluster not in changes.replaced}
-    unjudged = [r for r in model.results if _open(r) and not (_key(r) in before and _open(before[_key(r)]))]
+    unjudged = [r for r in model.results if is_open(r) and not (_key(r) in before and is_open(before[_key(r)]))]
     grown = [r for r in model.results if r.partly_kept and r.failed_subjects > _failed_before(r, before)]
     return _counts(
         (len(findings - expired), "new finding"),
@@ -70,10 +72,12 @@ def _failed_before(result: Result, before: dict[tuple[str, str, str], Result]) -
     return before[_key(result)].failed_subjects if _key(result) in before else 0
 
 
-def _open(result: Result) -> bool:
+def is_open(result: Result) -> bool:
     """Whether something that the check was to judge is unjudged, also where it failed."""
     if result.verdict is Verdict.FAILED:
         return bool(result.unfinished or result.subjects.get(Verdict.INCONCLUSIVE))
+    if result.verdict is Verdict.NOT_EVALUATED:  # a right that is taken away must not silence a check
+        return UNKNOWN in result.reason
     return result.verdict is Verdict.INCONCLUSIVE
 
 

@@ -11,6 +11,7 @@ pairs are reviewed, and what the list says of objects by name.
 
 A namespace may hold many service accounts. They are of the same groups: where the server says that two of them have the
 same rules in a place as well, only their names differ, and the rest is reviewed for the first of them alone.
+Many personas share the reviews of the rest, and each gets at least one.
 """
 
 from __future__ import annotations
@@ -18,20 +19,26 @@ from __future__ import annotations
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import RequestError
+from pytest_k8sha.errors import ApiError, RequestError
+from pytest_k8sha.model import nonce
 from pytest_k8sha.tenancy import openshift_defaults
+from pytest_k8sha.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.client import Client
     from pytest_k8sha.kube.discovery import Kind
     from pytest_k8sha.tenancy.tenant import Persona
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 THREADS = 4
+SAMPLES = 16
+"""Of twice as many questions or more, about so many review each resource that no rule matches."""
 
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 RULES = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
@@ -205,15 +212,21 @@ def review_access(questions: Iterable[tuple[Persona, str, Sequence[Pair]]], tell
     with ThreadPoolExecutor(THREADS) as pool:
         ruled = list(pool.map(lambda q: rules_of(q[0]), scans))
         first: dict[Any, tuple[Scan, list[Pair], list[Pair]]] = {}
-        planned = []
+        planned, sharers = [], max(1, len(scans) // SAMPLES)
+        plans: dict[Any, tuple[list[Pair], list[Pair]]] = {}
         for turn, ((scan, pairs), listed_rules) in enumerate(zip(scans, ruled, strict=True)):
             rules, complete = listed_rules or ([], False)
             scan.groups = frozenset().union(*(rule.groups for rule in rules)) if complete else None
             key = (scan.namespace, scan.persona.groups, tuple(rules), tuple(pairs)) if complete else turn
             if key not in first:
-                sure, sample = plan(pairs, rules, turn)
-                if telling:
-                    sample = plan(telling, rules, turn)[1]
+                variant = tuple(rules), id(pairs), turn // sharers
+                if variant not in plans:
+                    sure, sample = plan(pairs, rules, turn // sharers)
+                    plans[variant] = sure, plan(telling, rules, turn // sharers)[1] if telling else sample
+                sure, sample = plans[variant]
+                sample = sample[turn % min(sharers, len(sample) or 1) :: sharers]
+                if sharers > 1:
+                    sure = [pair for pair in sure if not pair.granted_to_everybody]
                 if not complete:
                     share = pairs
                     if telling:
@@ -237,20 +250,46 @@ def rules_of(scan: Scan) -> tuple[list[Rule], bool] | None:
     an answer, which is a problem of the scan: nothing else tells which objects a rule names.
 
     Asked by impersonation, which is a question like any review, so that no credentials have to be made for it.
+    A login that may not impersonate the persona reads the rules from Roles and bindings.
     """
-    client = scan.persona.cluster.client.impersonate(scan.persona.user, scan.persona.groups)
-    body = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SelfSubjectRulesReview",
-        "spec": {"namespace": scan.namespace or "default"},
-    }
+    persona, namespace = scan.persona, scan.namespace or "default"
     try:
-        status = client.request("POST", RULES, body=body).get("status") or {}
+        key = "rules", persona.user, persona.groups, namespace
+        return persona.cluster.snapshot.derived(key, lambda: _rules(persona, namespace))
     except RequestError as error:
         scan.problems.append(f"which objects the rules name: {error}")
         return None
-    complete = not (status.get("incomplete") or status.get("evaluationError"))
-    return [Rule.of(rule) for rule in status.get("resourceRules") or []], complete
+
+
+def _rules(persona: Persona, namespace: str) -> tuple[list[Rule], bool]:
+    cluster = persona.cluster
+    try:
+        rules, complete = _rules_review(cluster.client.impersonate(persona.user, persona.groups), namespace)
+    except ApiError as error:
+        if error.status != 403 or "cannot impersonate" not in error.message:
+            raise
+        rules = cluster.snapshot.derived("rbac", lambda: RbacRules(cluster)).of(persona.user, persona.groups, namespace)
+        complete = cluster.snapshot.derived("only rbac", lambda: _only_rbac_decides(persona))
+    return [_shared(Rule.of(rule)) for rule in rules], complete
+
+
+@lru_cache(maxsize=1024)
+def _shared(rule: Rule) -> Rule:
+    """One object for equal rules: thousands of answers have the same few."""
+    return rule
+
+
+def _rules_review(client: Client, namespace: str) -> tuple[list[dict[str, Any]], bool]:
+    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "spec": {"namespace": namespace}}
+    status = client.request("POST", RULES, body=body).get("status") or {}
+    return status.get("resourceRules") or [], not (status.get("incomplete") or status.get("evaluationError"))
+
+
+def _only_rbac_decides(persona: Persona) -> bool:
+    """A webhook makes the login's own list of rules incomplete, and ABAC gives a reason for a denial."""
+    client = persona.cluster.client
+    status = client.request("POST", REVIEWS, body=persona.review(nonce("verb"), resource=nonce("resource")))["status"]
+    return _rules_review(client, "default")[1] and not (status.get("allowed") or status.get("reason"))
 
 
 def _review(pool: ThreadPoolExecutor, scan: Scan, pairs: Sequence[Pair]) -> None:

@@ -137,8 +137,8 @@ def propose(
 
 def read(cluster: Cluster, label: str = "") -> Proposal:
     """The proposal for a cluster. Raises `ApiError` and `TransportError`."""
-    namespaces = cluster.resource("v1", "Namespace").list()
-    return propose(namespaces, cluster.resource("rbac.authorization.k8s.io/v1", "RoleBinding").list(), label)
+    namespaces = cluster.snapshot.current("v1", "Namespace")
+    return propose(namespaces, cluster.snapshot.current("rbac.authorization.k8s.io/v1", "RoleBinding"), label)
 
 
 def _shared(groups: Iterable[NamespaceGroup], bound: Bound) -> set[str]:

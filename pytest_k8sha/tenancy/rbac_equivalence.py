@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.errors import RequestError
 from pytest_k8sha.model import nonce
 from pytest_k8sha.tenancy.access import REVIEWS, Scan, rules_of
+from pytest_k8sha.tenancy.rbac_rules import API_VERSION, subject_name
 from pytest_k8sha.tenancy.tenant import Persona
 
 if TYPE_CHECKING:
@@ -50,20 +51,14 @@ def _namespaces_by_subject(cluster: Cluster) -> dict[str, set[str]] | None:
     try:
         if _has_other_authorizers(cluster):
             return None
-        bindings = cluster.resource("rbac.authorization.k8s.io/v1", "RoleBinding").list()
+        bindings = cluster.snapshot.current(API_VERSION, "RoleBinding")
     except RequestError:
         return None
     namespaces: dict[str, set[str]] = {}
     for binding in bindings:
         space = binding["metadata"]["namespace"]
         for subject in binding.get("subjects") or []:
-            account = subject["kind"] == "ServiceAccount"
-            name = (
-                f"system:serviceaccount:{subject.get('namespace') or space}:{subject['name']}"
-                if account
-                else subject["name"]
-            )
-            namespaces.setdefault(name, set()).add(space)
+            namespaces.setdefault(subject_name(subject, space), set()).add(space)
     return namespaces
 
 

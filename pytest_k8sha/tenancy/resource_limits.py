@@ -66,7 +66,7 @@ class Quota:
 
 def quotas(cluster: Cluster, namespace: str) -> list[Quota]:
     """The quotas of a namespace. Those whose status was not computed yet count as unused."""
-    return [quota_of(item) for item in cluster.resource("v1", "ResourceQuota").list(namespace)]
+    return [quota_of(item) for item in cluster.snapshot.current("v1", "ResourceQuota", namespace)]
 
 
 def quota_of(item: Mapping[str, Any]) -> Quota:
@@ -132,7 +132,7 @@ class Bounds:
 def bounds(cluster: Cluster, namespace: str, kind: str = "Container") -> Bounds:
     """Reads the limit ranges of a namespace; ``kind`` is Container, Pod or PersistentVolumeClaim."""
     merged = Bounds()
-    for limits in cluster.resource("v1", "LimitRange").list(namespace):
+    for limits in cluster.snapshot.current("v1", "LimitRange", namespace):
         for item in limits["spec"].get("limits") or []:
             if item.get("type") != kind:
                 continue

@@ -203,11 +203,10 @@ class Tenant:
 
     def accounts(self) -> list[Persona]:
         """Every service account of its namespaces: a user who runs pods there may act as any of them."""
-        service_accounts = self.cluster.resource("v1", "ServiceAccount")
         return [
             Persona(self.cluster, "service account", account=account["metadata"]["name"], namespace=namespace)
             for namespace in self.namespaces
-            for account in service_accounts.list(namespace)
+            for account in self.cluster.snapshot.current("v1", "ServiceAccount", namespace)
         ]
 
     def people(self) -> list[Persona]:

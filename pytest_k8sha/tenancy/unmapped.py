@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.errors import K8shaError, NotEvaluated
 from pytest_k8sha.tenancy import mapping, proposal
 from pytest_k8sha.tenancy.models.existing import ExistingModel, ExistingOptions
 
@@ -15,6 +15,20 @@ if TYPE_CHECKING:
     from pytest_k8sha.fleet.spec import TenantOrder
 
 SHOWN = 10
+
+
+def proposed(cluster: Cluster) -> tuple[list[TenantOrder], str]:
+    """The tenants of a cluster without a mapping, and the note that says how they were found. Raises `NotEvaluated`
+    where there is none, and `RequestError`."""
+    tenants = [mapping.Mapped.model_validate(tenant.as_dict()) for tenant in proposal.read(cluster).tenants]
+    if not tenants:
+        raise NotEvaluated("each namespace belongs to the platform", remedy="name a mapping: tenants=existing:FILE")
+    names = ", ".join(tenant.name for tenant in tenants[:SHOWN]) + (", …" if tenants[SHOWN:] else "")
+    note = (
+        f"cluster {cluster.name} has no mapping, so it is judged by the tenants that `k8sha tenants find` proposes "
+        f"({names}); correct that file and name it with tenants=existing:FILE"
+    )
+    return [mapping.order_of(tenant) for tenant in tenants], note
 
 
 def notes(cluster: Cluster, orders: Sequence[TenantOrder]) -> list[str]:

@@ -115,14 +115,14 @@ def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
     """What the tenant requests in all of its namespaces, by the names of `ITEMS`, in the units of the API."""
     totals = dict.fromkeys(ITEMS, Fraction(0))
     for namespace in tenant.namespaces:
-        for pod in cluster.resource("v1", "Pod").list(namespace):
+        for pod in cluster.snapshot.current("v1", "Pod", namespace):
             if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}:
                 continue
             for resource in ("cpu", "memory"):
                 totals[resource] += requested(pod["spec"], resource)
-        for claim in cluster.resource("v1", "PersistentVolumeClaim").list(namespace):
+        for claim in cluster.snapshot.current("v1", "PersistentVolumeClaim", namespace):
             totals["storage"] += _of((claim["spec"].get("resources") or {}).get("requests"), "storage")
-        services = cluster.resource("v1", "Service").list(namespace)
+        services = cluster.snapshot.current("v1", "Service", namespace)
         totals["load balancers"] += sum(service["spec"].get("type") == "LoadBalancer" for service in services)
     return totals
 

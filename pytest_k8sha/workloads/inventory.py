@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import UsageError, WaitTimeout
+from pytest_k8sha.errors import ApiError, UsageError, WaitTimeout
 from pytest_k8sha.workloads.model import Inventory, Workload, age
 from pytest_k8sha.workloads.namespaces import is_managed
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, MutableMapping
+    from collections.abc import Callable, Collection, Iterable, MutableMapping
 
     from pytest_k8sha.fleet.cluster import Cluster
 
@@ -42,9 +42,8 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
             raise UsageError(f"cluster {cluster.name} has no such namespace", value=strange, allowed=sorted(existing))
 
     def listed(api_version: str, kind: str) -> list[dict[str, Any]]:
-        return [o for o in cluster.snapshot.list(api_version, kind) if is_judged(o["metadata"]["namespace"], chosen)]
+        return _visible(cluster, api_version, kind, lambda obj: is_judged(obj["metadata"]["namespace"], chosen))
 
-    nodes = cluster.snapshot.list("v1", "Node")
     return Inventory(
         workloads=[Workload(o) for kind in KINDS for o in listed("apps/v1", kind)],
         services=[
@@ -56,9 +55,33 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
         replica_sets=listed("apps/v1", "ReplicaSet"),
         pods=listed("v1", "Pod"),
         ingresses=listed("networking.k8s.io/v1", "Ingress"),
-        nodes=[n for n in nodes if _usable(n)],
-        resting=[n for n in nodes if not _usable(n)],
+        nodes=_visible(cluster, "v1", "Node", _usable),
+        resting=_visible(cluster, "v1", "Node", lambda node: not _usable(node)),
     )
+
+
+class _Forbidden:
+    """Stands for a list that the login may not read. Any use of it raises the refusal: a rule that needs the list comes
+    to no verdict, and the other rules do."""
+
+    def __init__(self, refusal: ApiError) -> None:
+        self._refusal = refusal
+
+    def _refuse(self, *_: object) -> NoReturn:
+        raise self._refusal
+
+    __iter__ = __len__ = __getitem__ = __add__ = _refuse
+
+
+def _visible(
+    cluster: Cluster, api_version: str, kind: str, keep: Callable[[dict[str, Any]], bool]
+) -> list[dict[str, Any]]:
+    try:
+        return list(filter(keep, cluster.snapshot.list(api_version, kind)))
+    except ApiError as error:
+        if error.status != 403:
+            raise
+        return cast("list[dict[str, Any]]", _Forbidden(error))
 
 
 def without(inventory: Inventory, names: Collection[str]) -> Inventory:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha import Cluster, Judge, check
 from pytest_k8sha.suites.availability import database_leader_loss, database_replication, longhorn_jobs, storage
-from pytest_k8sha.workloads.model import report
+from pytest_k8sha.workloads.model import report, require
 from pytest_k8sha.workloads.stateful_sets import health
 
 if TYPE_CHECKING:
@@ -32,6 +32,7 @@ BACKUP = ["SOC2:A1.2", "ISO-27001:A.8.13", "NIST-800-53r5:CP-9", "DORA:12"]
     controls=REDUNDANCY,
 )
 def test_stateful_sets_are_whole(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
+    require([workload for workload in inventory.scalable if workload.kind == "StatefulSet"], "StatefulSet that runs")
     report(judge, health(inventory, cluster.snapshot.list("v1", "PersistentVolumeClaim")))
 
 

@@ -85,8 +85,13 @@ def etcd_drill(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> It
 @pytest.fixture(scope="session")
 def manifest_backup(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> BackupInspection:
     """The manifest backup that the plan names, or one that is made now, and the cluster's objects as they are."""
+    from pytest_k8sha.errors import NotEvaluated
     from pytest_k8sha.suites.restore import manifests
 
+    if cluster.only_read and "manifests" not in restore_plan.model_fields_set:
+        # To make one copies each Secret of a cluster in use to this machine.
+        remedy = "manifests: {backup: FILE}, or manifests: {} to make one for the checks"
+        raise NotEvaluated("no restore plan names a manifest backup", remedy=remedy)
     return manifests.subject(cluster, restore_plan.manifests, private_folder)
 
 

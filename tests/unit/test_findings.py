@@ -40,6 +40,7 @@ def model_of(*results: dict[str, Any], **uids: str) -> ReportModel:
     [
         ("Pod shop/web-5f7f9d9c95-4hrn7", "Pod shop/web-6b46cf555d-6l6d2"),
         ("Pod shop/backup-29876540-x2x9p", "Pod shop/backup-29877980-kbtzl"),
+        tuple(f"ann in {spaces} more, where they have the same bindings" for spaces in ("b and 3", "a and 4")),
         ("exec in pod-4c7be7d8b6", "exec in pod-9d636fe4ec"),
         ("made by API server 192.0.2.10:24305", "made by API server 192.0.2.10:24314"),
     ],

@@ -16,6 +16,7 @@ from pytest_k8sha.suites.tenancy import access_matrix, escalation, forbidden_req
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
 from pytest_k8sha.tenancy import credentials, impersonation
 from pytest_k8sha.tenancy.tenant import Persona, Tenant
+from tests.unit.uncached import uncached
 
 SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db", "namespace": "globex"}}
 READ = Attempt("read a secret", "GET", "/api/v1/namespaces/globex/secrets/db")
@@ -45,6 +46,10 @@ class Runner:
 
     def find(self, *_: Any) -> Any:
         return SimpleNamespace(path=lambda *words: "/".join(words))
+
+    @property
+    def snapshot(self) -> Any:
+        return uncached(SimpleNamespace(resource=self.resource)).snapshot
 
     def resource(self, *_: Any) -> Any:
         return SimpleNamespace(list=lambda **_: [])

@@ -25,6 +25,7 @@ from pytest_k8sha.suites.tenancy import (
 )
 from pytest_k8sha.tenancy import pod_variants
 from pytest_k8sha.tenancy.tenant import Tenant
+from tests.unit.uncached import uncached
 
 EXPECTS = {"labels": {"cost-center": "4711"}, "domains": ["acme.example.com"]}
 
@@ -78,7 +79,7 @@ def tenant(*people: Person, namespaces: tuple[str, ...] = ("acme",), admin: Pers
         resource=lambda *_: Objects(),
     )
     order = TenantOrder.model_validate({"expects": EXPECTS})
-    made = Tenant(cluster, "acme", namespaces, {p.name: p for p in people}, order=order)  # type: ignore[arg-type,misc]
+    made = Tenant(uncached(cluster), "acme", namespaces, {p.name: p for p in people}, order=order)  # type: ignore[arg-type,misc]
     made.accounts = list  # type: ignore[method-assign]
     return made
 

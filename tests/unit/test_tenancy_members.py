@@ -14,6 +14,7 @@ from pytest_k8sha.suites.tenancy.bound_subjects import judge_members
 from pytest_k8sha.tenancy import grants
 from pytest_k8sha.tenancy.access import Pair
 from pytest_k8sha.tenancy.tenant import Persona, Tenant
+from tests.unit.uncached import uncached
 
 PLATFORM = {"kind": "Group", "name": "sre"}
 
@@ -33,7 +34,7 @@ def judged(*subjects: dict[str, Any], members: tuple[str, ...] = ()) -> Judge:
 
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=listed))
     judge = Judge()
-    judge_members(judge, cluster, [tenant("acme", *members), tenant("globex")])
+    judge_members(judge, uncached(cluster), [tenant("acme", *members), tenant("globex")])
     return judge
 
 

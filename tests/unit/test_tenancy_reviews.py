@@ -19,6 +19,7 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
 from pytest_k8sha.tenancy import impersonation
 from pytest_k8sha.tenancy.access import REVIEWS, RULES, Pair, review_access
 from pytest_k8sha.tenancy.tenant import Persona, Tenant
+from tests.unit.uncached import uncached
 
 SPACES = {"acme": ["default", "ci-deployer"], "globex": ["default"]}
 KINDS = [
@@ -69,6 +70,9 @@ class Server:
     def client(self) -> Server:
         return self
 
+    def __post_init__(self) -> None:
+        uncached(self)
+
     def impersonate(self, user: str, groups: tuple[str, ...]) -> Any:
         return SimpleNamespace(request=partial(self.request, who=(user, *groups)), impersonates=True)
 
@@ -81,7 +85,7 @@ class Server:
         if kind == "ServiceAccount":
             return SimpleNamespace(list=lambda namespace: [_named(name) for name in SPACES[namespace]])
         if kind == "RoleBinding":
-            return SimpleNamespace(list=lambda: [_bound(grant) for grant in self.grants if grant.where != EVERYWHERE])
+            return SimpleNamespace(list=lambda _: [_bound(grant) for grant in self.grants if grant.where != EVERYWHERE])
         return SimpleNamespace(find=lambda *_: None)
 
     def request(self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any) -> Any:
@@ -263,6 +267,18 @@ def test_accounts_of_the_same_rules_are_sampled_once() -> None:
     _, tenants = server(Grant("system:serviceaccounts:acme", "globex", "get", "secrets", listed=False))
     found = review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])
     assert [[pair.verb for pair, _ in one.allowed] for one in found] == [["get"], ["get"]]
+
+
+def test_many_personas_share_the_sample_and_each_is_reviewed() -> None:
+    """A hundred users cost about a review each. A listed right is found, and so is a user who may do everything."""
+    pairs = [Pair("get", "", f"kind-{number}") for number in range(6)]
+    hidden = [Grant("user-70", "globex", "get", pair.resource, listed=False) for pair in pairs]
+    cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"), *hidden)
+    personas = [Persona(cluster, "user", user=f"user-{n}", groups=(f"group-{n}",)) for n in range(100)]
+    scans = review_access((persona, "globex", pairs) for persona in personas)
+    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {"user-33": 1, "user-70": 6}
+    assert all(scan.asked for scan in scans)
+    assert len(cluster.asked) < 110
 
 
 def test_an_authoriser_that_fails_denies_nothing() -> None:

@@ -20,6 +20,7 @@ from pytest_k8sha.model import Verdict
 from pytest_k8sha.suites.tenancy import limits, quota
 from pytest_k8sha.tenancy import pod_variants, quota_scopes, resource_limits
 from pytest_k8sha.tenancy.tenant import Tenant
+from tests.unit.uncached import uncached
 
 
 def _tenant(**expects: Any) -> Tenant:
@@ -91,6 +92,7 @@ class Recounted:
     ) -> None:
         self.asked, self.hard, self.used, self.gone, self.obeyed = resource, hard, used, gone, obeyed
         self.scopes = scopes or []
+        uncached(self)
         self.client = SimpleNamespace(request=lambda *_, **__: {})
 
     def resource(self, _version: str, kind: str) -> Any:
@@ -159,7 +161,7 @@ def test_who_must_say_one_limit_may_leave_out_the_other(
     def resource(_version: str, kind: str) -> Any:
         return SimpleNamespace(create=refuse, list=lambda _: [{"metadata": {"name": "one"}, "spec": found[kind]}])
 
-    limits.judge_defaults(judge := Judge(), SimpleNamespace(resource=resource), [_tenant()])  # type: ignore[arg-type]
+    limits.judge_defaults(judge := Judge(), uncached(SimpleNamespace(resource=resource)), [_tenant()])  # type: ignore[arg-type]
     assert judge.conclude()[0] is verdict, judge.findings
 
 

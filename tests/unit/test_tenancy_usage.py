@@ -21,6 +21,7 @@ from pytest_k8sha.settings import bundled
 from pytest_k8sha.suites.tenancy.quota import judge_usage
 from pytest_k8sha.tenancy import prices, usage
 from tests.unit.report_sample import START
+from tests.unit.uncached import uncached
 
 PRICES = prices.Prices.model_validate({"hours": 100, "prices": {"cpu": 0.05, "memory": 0.01}})
 
@@ -117,7 +118,7 @@ def test_what_nobody_counted_is_not_unused() -> None:
     ]
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: quotas))
     judge = Judge()
-    judge_usage(judge, cluster, [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
+    judge_usage(judge, uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
     assert [str(f.verdict) for f in judge.findings] == ["passed", *["inconclusive"] * 3]
     assert [row["state"] for row in judge.tables[usage.QUOTAS]] == ["ok", "unknown", "unknown", "unknown"]
 
@@ -132,7 +133,7 @@ def test_a_quota_for_a_kind_that_is_not_installed_leaves_nothing_open() -> None:
         kinds=kinds,
         client=SimpleNamespace(discovery=discovery),
     )
-    judge_usage(judge := Judge(), cluster, [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
+    judge_usage(judge := Judge(), uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
     assert [str(f.verdict) for f in judge.findings] == ["not evaluated", "inconclusive", "passed"]
     discovery.unavailable["cert-manager.io/v1"] = "no endpoints"
     judge_usage(judge := Judge(), cluster, [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]

@@ -55,7 +55,7 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 def _subjects(cluster: Cluster, tenant: Tenant) -> Bound:
     bound: Bound = {}
     for namespace in tenant.namespaces:
-        for binding in cluster.resource(RBAC, "RoleBinding").list(namespace):
+        for binding in cluster.snapshot.current(RBAC, "RoleBinding", namespace):
             name = f"RoleBinding {namespace}/{binding['metadata']['name']}"
             for subject in binding.get("subjects") or []:
                 bound.setdefault(_called(subject, namespace), []).append(name)

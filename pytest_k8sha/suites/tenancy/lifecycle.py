@@ -55,7 +55,7 @@ def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[
     for promise, (api_version, kind) in PARTS.items():
         if promise and promise not in tenant.promises:
             continue
-        existing = cluster.resource(api_version, kind).list(namespace)
+        existing = cluster.snapshot.current(api_version, kind, namespace)
         yield (
             kind,
             "" if existing else f"there is no {kind}",
@@ -63,7 +63,7 @@ def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[
         )
     if "network" not in tenant.promises:
         return
-    policies = [policy.of(obj) for obj in cluster.resource(policy.API_VERSION, "NetworkPolicy").list(namespace)]
+    policies = [policy.of(obj) for obj in cluster.snapshot.current(policy.API_VERSION, "NetworkPolicy", namespace)]
     for direction in DIRECTIONS:
         problem, remedy = not_isolated(policies, direction)
         yield f"{direction.lower()} is denied by default", problem, remedy

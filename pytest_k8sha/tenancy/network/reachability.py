@@ -94,8 +94,12 @@ class Reachability:
 
     def openings(self, source: TenantPods, target: TenantPods) -> Iterator[Opening]:
         """Every workload of ``target`` that pods of ``source`` reach; nothing where all is closed."""
+        may_enter: dict[tuple[int, ...], bool] = {}
         for workload in target.workloads:
-            if self._may_enter(source, workload.pod) and self._may_leave(source, workload.pod):
+            policies = tuple(map(id, self._isolating(workload.pod)))
+            if policies not in may_enter:
+                may_enter[policies] = self._may_enter(source, workload.pod)
+            if may_enter[policies] and self._may_leave(source, workload.pod):
                 yield from self._openings(source, target, workload)
 
     def _openings(self, source: TenantPods, target: TenantPods, workload: Workload) -> Iterator[Opening]:

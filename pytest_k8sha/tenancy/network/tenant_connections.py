@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
+from functools import partial
 from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any
 
@@ -91,10 +92,15 @@ class TenantConnections:
         """One for each tenant and each workload of another one; ``openings`` are by target and source. The columns are
         those of a truth table."""
         tenants = {tenant.name: tenant for tenant in self.tenants}
-        rows = []
+        rows: list[dict[str, Any]] = []
+        closed_targets = set()
         for target, by_source in openings.items():
             for source, tenant_openings in by_source.items():
                 undecided = self.undecided(tenants[source], tenants[target])
+                if not (tenant_openings or undecided):
+                    if len(rows) > ROWS and target in closed_targets:
+                        continue  # the table is shortened, and one closed row of each workload is enough
+                    closed_targets.add(target)
                 for workload in tenants[target].workloads:
                     matching = [opening for opening in tenant_openings if opening.target is workload]
                     rows += [_row(source, workload, opening, undecided) for opening in matching] or [
@@ -130,15 +136,15 @@ def read(cluster: Cluster, tenants: Sequence[Tenant]) -> TenantConnections:
     """
     rules = Rules.of(cluster)
     names = [name for tenant in tenants for name in tenant.namespaces]
-    spaces = {o["metadata"]["name"]: Namespace.of(o) for o in cluster.resource("v1", "Namespace").list()}
+    spaces = {o["metadata"]["name"]: Namespace.of(o) for o in cluster.snapshot.current("v1", "Namespace")}
     if absent := [name for name in names if name not in spaces]:
         raise UsageError(
             f"namespaces of tenants are not in cluster {cluster.name}",
             value=", ".join(absent),
             remedy="correct the description of the tenants",
         )
-    pods = cluster.resource("v1", "Pod")
-    objects = {name: [pod for pod in pods.list(name) if not is_terminated(pod)] for name in names}
+    pods = partial(cluster.snapshot.current, "v1", "Pod")
+    objects = {name: [pod for pod in pods(name) if not is_terminated(pod)] for name in names}
     address = _address(cluster, [pod for listed in objects.values() for pod in listed])
     apart = _Distinctions(rules)
     described = []

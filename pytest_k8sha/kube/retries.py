@@ -1,0 +1,80 @@
+"""Retries for the bundled checks on a cluster that they only read, and an end to waiting for a server that is down.
+
+They are off for every other request: a retry would turn an outage that a probe measures into a success.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from typing import TYPE_CHECKING, TypeVar
+
+from pytest_k8sha import _clock
+from pytest_k8sha.errors import ApiError, TransportError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__tracebackhide__ = True
+
+T = TypeVar("T")
+
+PAUSES = (0.1, 0.5, 2.0)
+"""Seconds before each retry, unless Retry-After asks for more."""
+LONGEST_PAUSE = 10.0
+GROUP_LOSSES, SERVER_LOSSES = 3, 8
+"""After so many requests in a row that were lost, nothing is sent to the API group, or to the server, for `REST` s."""
+REST = 60.0
+_SERVER = "the API server"
+
+
+class Retries:
+    """Shared by all identities of one cluster. ``repeated`` counts the requests that were sent again."""
+
+    def __init__(self) -> None:
+        self.enabled = False
+        self.repeated = 0
+        self._losses: Counter[str] = Counter()
+        self._resting: dict[str, tuple[_clock.Deadline, str]] = {}
+        self._lock = threading.Lock()
+
+    def send(self, method: str, path: str, request: Callable[[], T]) -> T:
+        """Calls ``request`` again after 429, 5xx and a broken connection. Health endpoints are asked once."""
+        if not self.enabled or not path.startswith(("/api", "/version")):
+            return request()
+        group, pauses = "/".join(path.split("/")[:3]), iter(PAUSES)
+        for scope in (_SERVER, group):
+            rest, reason = self._resting.get(scope, (None, ""))
+            if rest and not rest.passed:
+                raise TransportError("other", method=method, path=path, cause=reason)
+        while True:
+            try:
+                answer = request()
+            except (ApiError, TransportError) as error:
+                if isinstance(error, ApiError) and error.status != 429 and error.status < 500:
+                    self._answered(group)
+                    raise
+                if isinstance(error, TransportError) and error.kind == "refused":
+                    raise  # it costs no time, and the next check may find the server back
+                pause, retry_after = next(pauses, None), getattr(error, "retry_after", None) or 0.0
+                if pause is None or retry_after > LONGEST_PAUSE or getattr(error, "kind", "") == "timeout":
+                    self._lost(group, error)
+                    raise
+                with self._lock:
+                    self.repeated += 1
+                _clock.pause(max(pause, retry_after))
+            else:
+                self._answered(group)
+                return answer
+
+    def _answered(self, group: str) -> None:
+        with self._lock:
+            self._losses[group] = self._losses[_SERVER] = 0
+
+    def _lost(self, group: str, error: Exception) -> None:
+        with self._lock:
+            for scope, limit in ((group, GROUP_LOSSES), (_SERVER, SERVER_LOSSES)):
+                self._losses[scope] += 1
+                if self._losses[scope] >= limit:
+                    reason = f"not sent, since {limit} requests in a row to {scope} were lost; the last: {error}"
+                    self._resting[scope] = _clock.Deadline(REST), reason

@@ -1,0 +1,41 @@
+"""Which rights kept checks from a verdict, each named once."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.threshold import is_open
+
+if TYPE_CHECKING:
+    from pytest_k8sha.reports.model import ReportModel, Result
+
+_FORBIDDEN = re.compile(r'User "([^"]+)" cannot (\w+) (?:resource|path) "([^"]+)"')
+"""How the API server words a 403."""
+
+
+def open_question(result: Result) -> str:
+    """Why a result is not complete."""
+    if result.verdict is not Verdict.FAILED:
+        return result.reason
+    open_subjects = (f"{finding.subject}: {finding.seen}" for finding in result.with_verdict(Verdict.INCONCLUSIVE))
+    return result.unfinished or next(open_subjects, "some subjects could not be judged")
+
+
+def missing_right(result: Result) -> str:
+    """``USER may not VERB RESOURCE``, where that is why a result is not complete."""
+    match = _FORBIDDEN.search(open_question(result)) if is_open(result) else None
+    return f"{match[1]} may not {match[2]} {match[3]}" if match else ""
+
+
+def lines(model: ReportModel) -> list[str]:
+    """A line for each right, that of the most checks first."""
+    checks: dict[str, set[str]] = {}
+    for result in model.results:
+        if right := missing_right(result):
+            checks.setdefault(right, set()).add(result.name)
+    rights = sorted(checks, key=lambda right: (-len(checks[right]), right))
+    text = [f"  {right}: {plural(len(checks[right]), 'check')}" for right in rights]
+    return ["rights that would show more (`k8sha rbac` prints the role):", *text] if text else []

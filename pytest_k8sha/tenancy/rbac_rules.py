@@ -1,0 +1,44 @@
+"""The rules of a user as Roles and bindings give them: for a login that may read these, and may not impersonate."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.fleet.cluster import Cluster
+
+API_VERSION = "rbac.authorization.k8s.io/v1"
+
+
+def subject_name(subject: dict[str, Any], namespace: str) -> str:
+    """The user or group that a subject of a binding in ``namespace`` means."""
+    if subject["kind"] == "ServiceAccount":
+        return f"system:serviceaccount:{subject.get('namespace') or namespace}:{subject['name']}"
+    return str(subject["name"])
+
+
+class RbacRules:
+    """Raises `RequestError` where a kind of RBAC cannot be listed."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        roles = {
+            (role["metadata"].get("namespace", ""), role["metadata"]["name"]): role.get("rules") or []
+            for kind in ("ClusterRole", "Role")
+            for role in cluster.snapshot.current(API_VERSION, kind)
+        }
+        self._rules: defaultdict[tuple[str, bool, str], list[dict[str, Any]]] = defaultdict(list)
+        for kind in ("ClusterRoleBinding", "RoleBinding"):
+            for binding in cluster.snapshot.current(API_VERSION, kind):
+                namespace, reference = binding["metadata"].get("namespace", ""), binding["roleRef"]
+                rules = roles.get((namespace if reference["kind"] == "Role" else "", reference["name"]), [])
+                for subject in binding.get("subjects") or []:
+                    key = namespace, subject["kind"] == "Group", subject_name(subject, namespace)
+                    self._rules[key] += [rule for rule in rules if rule.get("resources")]
+
+    def of(self, user: str, groups: Iterable[str], namespace: str) -> list[dict[str, Any]]:
+        """As the ``resourceRules`` of a SelfSubjectRulesReview in the namespace."""
+        subjects = [(False, user), *((True, group) for group in groups)]
+        return [rule for scope in ("", namespace) for s in subjects for rule in self._rules.get((scope, *s), ())]
