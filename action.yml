@@ -17,15 +17,23 @@ inputs:
   artifact:
     description: The name of the artifact with the report; the jobs of a matrix need different ones
     default: k8sha-report
+  nightly:
+    description: Suites and options for `k8sha nightly`, which then judges existing clusters instead of running pytest
+    default: ""
+  kubeconfig:
+    description: For `nightly`, the content of a kubeconfig from a secret (by default the job's own login)
+    default: ""
 runs:
   using: composite
   steps:
   - name: Look for kind and its node image in the cache
+    if: inputs.nightly == ''
     uses: actions/cache@v5
     with:
       path: ~/.cache/k8sha-kind
       key: k8sha-${{ runner.os }}-${{ runner.arch }}-${{ inputs.kind }}-${{ inputs.node-image }}
   - name: Provide kind and its node image
+    if: inputs.nightly == ''
     shell: sh
     env:
       KIND: ${{ inputs.kind }}
@@ -52,6 +60,7 @@ runs:
       pip install --quiet "${PACKAGE:-$GITHUB_ACTION_PATH}" pytest-github-actions-annotate-failures
   - name: Run the tests
     id: tests
+    if: inputs.nightly == ''
     shell: sh
     env:
       NODE_IMAGE: ${{ inputs.node-image }}
@@ -59,13 +68,41 @@ runs:
     run: |
       export PATH="$HOME/.cache/k8sha-kind:$PATH" K8SHA_NODE_IMAGE="${NODE_IMAGE%@*}"
       pytest $TESTS --rootdir . --k8sha-out k8sha-out --junitxml k8sha-out/junit.xml -o junit_family=xunit1
+  - name: Look for earlier nights in the cache
+    if: inputs.nightly != ''
+    uses: actions/cache/restore@v5
+    with:
+      path: k8sha-records
+      key: ${{ inputs.artifact }}-nights-${{ github.run_id }}-${{ github.run_attempt }}
+      restore-keys: ${{ inputs.artifact }}-nights-
+  - name: Judge the clusters
+    id: nightly
+    if: inputs.nightly != ''
+    shell: sh
+    env:
+      CONTENT: ${{ inputs.kubeconfig }}
+      NIGHTLY: ${{ inputs.nightly }}
+    run: |
+      if [ -n "$CONTENT" ]; then
+        KUBECONFIG=$(mktemp) && export KUBECONFIG
+        trap 'rm -f "$KUBECONFIG"' EXIT
+        printf '%s\n' "$CONTENT" > "$KUBECONFIG"
+      fi
+      unset CONTENT
+      k8sha nightly --out k8sha-out --link "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID" $NIGHTLY
+  - name: Keep this night in the cache
+    if: always() && steps.nightly.outcome != 'skipped'
+    uses: actions/cache/save@v5
+    with:
+      path: k8sha-records
+      key: ${{ inputs.artifact }}-nights-${{ github.run_id }}-${{ github.run_attempt }}
   - name: Show the results on the page of the run
-    if: always() && steps.tests.outcome != 'skipped'
+    if: always() && (steps.tests.outcome != 'skipped' || steps.nightly.outcome != 'skipped')
     shell: sh
     run: |
       k8sha summary k8sha-out/junit.xml >> "$GITHUB_STEP_SUMMARY"
   - name: Keep the report
-    if: always() && steps.tests.outcome != 'skipped'
+    if: always() && (steps.tests.outcome != 'skipped' || steps.nightly.outcome != 'skipped')
     uses: actions/upload-artifact@v6
     with:
       name: ${{ inputs.artifact }}

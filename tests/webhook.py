@@ -23,7 +23,7 @@ class Webhook:
 
 
 @contextmanager
-def webhook(status: int = 200, answer: str = '{"errcode": 0}') -> Iterator[Webhook]:
+def webhook(status: int = 200, answer: str = '{"errcode": 0}', host: str = "127.0.0.1") -> Iterator[Webhook]:
     hook = Webhook()
 
     class Handler(BaseHTTPRequestHandler):
@@ -39,6 +39,6 @@ def webhook(status: int = 200, answer: str = '{"errcode": 0}') -> Iterator[Webho
         def log_message(self, *_: Any) -> None:
             pass
 
-    with served(ThreadingHTTPServer(("127.0.0.1", 0), Handler)) as server:
-        hook.url = f"http://127.0.0.1:{server.server_port}"
+    with served(ThreadingHTTPServer((host, 0), Handler)) as server:
+        hook.url = f"http://{host}:{server.server_port}"
         yield hook

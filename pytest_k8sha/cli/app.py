@@ -24,6 +24,8 @@ NOTHING_EVALUATED = 5
 COMMANDS = {
     "init": ("init", "Write a first test of a repository, and its workflow for CI."),
     "run": ("run", "Run the suites and write the report."),
+    "nightly": ("nightly", "Judge clusters read-only, and notify when something is new."),
+    "install": ("install", "Print the manifests of a CronJob for the nightly run."),
     "up": ("kept", "Make clusters that are kept for later runs."),
     "status": ("kept", "Show the kept clusters."),
     "down": ("kept", "Delete kept clusters."),

@@ -10,7 +10,7 @@ import click
 from pytest_k8sha.cli.app import DEBUG, JSON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from pytest_k8sha.fleet.spec import FleetSpec
     from pytest_k8sha.providers.registry import Registry
@@ -102,6 +102,30 @@ def exceptions(function: F) -> F:
         type=click.Path(path_type=Path, dir_okay=False),
         help=f"The file of accepted findings (default: {EXCEPTIONS}, where there is one; see `k8sha accept`).",
     )(function)
+
+
+def exports(function: F) -> F:
+    """``--sarif`` and ``--junit``: gives ``sarif`` and ``junit`` (paths or None)."""
+    file = click.Path(path_type=Path, dir_okay=False)
+    function = click.option("--junit", type=file, help="Write the results to this file as JUnit XML.")(function)
+    return click.option("--sarif", type=file, help="Write the findings to this file as SARIF 2.1.0.")(function)
+
+
+def split(values: Iterable[str]) -> list[str]:
+    """The values of an option that is repeatable and takes lists with commas."""
+    return [part.strip() for value in values for part in value.split(",") if part.strip()]
+
+
+def suites(values: Iterable[str]) -> list[str]:
+    """The bundled suites that ``--suite`` names; all of them without it. Raises `UsageError`."""
+    from pytest_k8sha.checks.catalogue import SUITES
+    from pytest_k8sha.errors import UsageError
+
+    names = split(values)
+    for name in names:
+        if name not in SUITES.values():
+            raise UsageError("unknown suite", value=name, allowed=SUITES.values())
+    return names or list(SUITES.values())
 
 
 def read_exceptions(path: Path | None) -> tuple[Path, list[Rule]] | None:

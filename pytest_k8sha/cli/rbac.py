@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from pytest_k8sha.cli import options
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 API_GROUP = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)+")
 """Not the core group, whose subresources reach into pods, nor ``*``, which holds that group."""
@@ -46,7 +42,6 @@ def rbac(
     chosen suites, and name no subresource.
     """
     from pytest_k8sha.checks import rights
-    from pytest_k8sha.checks.catalogue import SUITES
     from pytest_k8sha.cli import console
     from pytest_k8sha.errors import UsageError
     from pytest_k8sha.model import Impact
@@ -59,23 +54,15 @@ def rbac(
             allowed=[str(Impact.OBSERVE)],
             remedy="run on a cluster for tests with the role cluster-admin",
         )
-    names = list(SUITES.values())
-    chosen, groups = _split(suite), _split(api_groups)
+    chosen, groups = options.suites(suite), options.split(api_groups)
     for group in groups:
         if not API_GROUP.fullmatch(group):
             raise UsageError(
                 "an API group of custom resources is a domain name", value=group, remedy="e.g. longhorn.io"
             )
-    for chosen_suite in chosen:
-        if chosen_suite not in names:
-            raise UsageError("unknown suite", value=chosen_suite, allowed=names)
     identities = mapping.impersonated(mapping.read(tenants)) if tenants else None
-    labelled_rules = list(rights.rules(chosen or names, identities, groups))
+    labelled_rules = list(rights.rules(chosen, identities, groups))
     if as_json:
         console.dump(rights.cluster_role(name, labelled_rules))
     else:
         console.say(rights.as_yaml(name, labelled_rules).rstrip())
-
-
-def _split(texts: Iterable[str]) -> list[str]:
-    return [part.strip() for text in texts for part in text.split(",") if part.strip()]

@@ -98,6 +98,7 @@ class Selection:
     help="The record of an earlier run, or its folder, to compare with in the report.",
 )
 @options.exceptions
+@options.exports
 @click.option(
     "--fail-on",
     type=click.Choice(FAIL_ON),
@@ -130,6 +131,8 @@ def run(
     out: Path,
     compare: Path | None,
     exceptions: Path | None,
+    sarif: Path | None,
+    junit: Path | None,
     fail_on: str,
     workers: str | None,
     keep: bool,
@@ -155,8 +158,8 @@ def run(
     if workers is not None:
         _check_workers(workers)
     spec = options.read_fleet(cluster, fleet, Registry())  # its mistakes are told before anything begins
-    chosen = select(what, suites=_split(suite), checks=_split(check), skip=_split(skip))
-    further = click.get_current_context().meta[_PYTEST_ARGS]
+    chosen = select(what, suites=options.split(suite), checks=options.split(check), skip=options.split(skip))
+    further = pytest_arguments()
     if workers is None and chosen.bundled and not further:
         workers = _side_by_side(len(spec.clusters))
     earlier = files(compare) if compare else []
@@ -194,6 +197,10 @@ def run(
         sys.exit(exit_code(code, None, interrupted=interrupted))
     if code < 0:
         console.note(f"pytest was ended by signal {-code}; `k8sha recover` removes what it left")
+    if sarif or junit:
+        from pytest_k8sha.reports import exports
+
+        exports.write(outcome.model, sarif=sarif, junit=junit)
     ending = outcome.exit_code(exit_code(code, model, interrupted=interrupted))
     if as_json:
         from pytest_k8sha.reports import as_json as data
@@ -314,8 +321,14 @@ def _check_workers(workers: str) -> None:
         raise UsageError("-n needs pytest-xdist", remedy="pip install 'pytest-k8sha[xdist]'")
 
 
-def _split(values: Iterable[str]) -> list[str]:
-    return [part.strip() for value in values for part in value.split(",") if part.strip()]
+def pytest_arguments() -> list[str]:
+    """What follows ``--`` on the line of a `WithRest` command."""
+    return list(click.get_current_context().meta[_PYTEST_ARGS])
+
+
+def quiet_pytest(folder: Path, chosen: Selection) -> tuple[list[str], dict[str, str]]:
+    """The command line and the environment of a pytest whose configuration is written into ``folder``."""
+    return _pytest(_prepared(folder, quiet=True)[0], chosen), _environment()
 
 
 def _prepared(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:

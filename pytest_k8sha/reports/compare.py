@@ -101,7 +101,7 @@ def compare(now: ReportModel, before: ReportModel) -> Comparison:
     `pytest_k8sha.reports.findings`), figures by their subject."""
     earlier = [(run.id, run.started) for run in before.runs]
     comparison = Comparison(earlier, trusted=before.verified and not before.crashed)
-    old, new = _by_key(before), _by_key(now)
+    old, new = by_key(before), by_key(now)
     _findings(comparison, now, before)
     changed = {(o.check, o.cluster) for o in (*comparison.findings_new, *comparison.findings_gone)}
     for key in dict.fromkeys([*new, *old]):
@@ -130,8 +130,8 @@ def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> 
     old = {o.id: o for o in offenders(before, foreign) if o.cluster not in comparison.replaced}
     new = {o.id: o for o in offenders(now, foreign)}
     if {run.tool_version for run in now.runs} != {run.tool_version for run in before.runs}:
-        new = _reworded(new, old)
-    results, earlier_results = _by_key(now), _by_key(before)
+        new = reworded(new, old)
+    results, earlier_results = by_key(now), by_key(before)
     for id_, offender in new.items():
         if offender.accepted:
             continue
@@ -142,13 +142,13 @@ def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> 
     comparison.findings_gone = [
         offender
         for id_, offender in old.items()
-        if id_ not in new and _judged_again(offender, results.get((offender.check, offender.cluster), []))
+        if id_ not in new and judged_again(offender, results.get((offender.check, offender.cluster), []))
     ]
     for group in (comparison.findings_new, comparison.findings_gone, comparison.findings_known):
         group.sort(key=lambda offender: (-severity_rank(offender.severity), offender.check, offender.cluster))
 
 
-def _reworded(new: dict[str, Offender], old: dict[str, Offender]) -> dict[str, Offender]:
+def reworded(new: dict[str, Offender], old: dict[str, Offender]) -> dict[str, Offender]:
     """The findings under the ids of the earlier ones of the same subjects: each release may word a cause anew."""
     by_subject = {(o.check, o.cluster, o.name): id_ for id_, o in old.items() if id_ not in new}
     return {id_ if id_ in old else by_subject.pop((o.check, o.cluster, o.name), id_): o for id_, o in new.items()}
@@ -163,7 +163,7 @@ def _may_hold(earlier: list[Result], results: dict[Key, list[Result]]) -> bool:
     return sum(r.failed_subjects for r in today) <= sum(r.failed_subjects for r in earlier)
 
 
-def _judged_again(offender: Offender, results: list[Result]) -> bool:
+def judged_again(offender: Offender, results: list[Result]) -> bool:
     """Whether the check has judged an earlier finding again. What is open, left out or cut short proves nothing."""
     judged = {Verdict.PASSED, Verdict.FAILED}
     if not results or any(r.verdict not in judged or r.partly_kept or r.unfinished for r in results):
@@ -175,7 +175,7 @@ def _judged_again(offender: Offender, results: list[Result]) -> bool:
     )
 
 
-def _by_key(model: ReportModel) -> dict[Key, list[Result]]:
+def by_key(model: ReportModel) -> dict[Key, list[Result]]:
     groups: dict[Key, list[Result]] = {}
     for result in model.results:
         groups.setdefault((result.name, result.cluster), []).append(result)

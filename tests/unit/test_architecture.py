@@ -12,6 +12,7 @@ PACKAGE = Path(__file__).parents[2] / "pytest_k8sha"
 LAYERS = [
     ["cli", "plugin"],
     ["drills"],
+    ["nightly"],
     ["reports"],
     ["suites"],
     ["lint", "failover", "federation", "backup", "continuity", "chaos", "probes", "tenancy", "workloads"],

@@ -26,7 +26,7 @@ ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
 HEADER, TEMPLATE = yaml.safe_load_all((ROOT / "templates" / "pytest-k8sha.yml").read_text())
 JOB = TEMPLATE["pytest-k8sha"]
 
-PROVIDE, INSTALL, TEST, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
+PROVIDE, INSTALL, TEST, NIGHTLY, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
 
 RECORDER = """#!/bin/sh
 echo "$(basename "$0") $*" >> "$HOME/calls"
@@ -147,6 +147,19 @@ def test_the_line_that_failed_is_marked(tested: tuple[Job, _process.Completed]) 
     assert marks == [("tests/cluster/test_shop.py", "7")]
 
 
+def test_the_nightly_step_has_the_kubeconfig_only_while_it_runs(job: Job) -> None:
+    """The secret is in a private file that is removed, and the command's exit code is that of the step."""
+    command = job.home.parent / "bin" / "k8sha"
+    command.write_text('#!/bin/sh\necho "$*"; cat "$KUBECONFIG"; ls -l "$KUBECONFIG"; exit 1\n')
+    command.chmod(0o755)
+    done = job.run(NIGHTLY, CONTENT="token: $ecret", NIGHTLY="--cluster prod=context")
+    arguments, content, listing = done.stdout.splitlines()
+    assert (done.code, content) == (1, "token: $ecret")
+    assert re.fullmatch(r"nightly --out k8sha-out --link \S+ --cluster prod=context", arguments)
+    assert listing.startswith("-rw-------")
+    assert not Path(listing.split()[-1]).exists()
+
+
 def test_gitlab_runs_the_same_lines() -> None:
     """The template provides the cluster and runs the tests as the action does, with the same defaults."""
     assert PROVIDE in JOB["before_script"]
@@ -170,7 +183,9 @@ def test_gitlab_keeps_the_cache_outside_of_the_checkout(job: Job) -> None:
 # --- actionlint ------------------------------------------------------------------------------------------------------
 
 MANUAL = (ROOT / "docs" / "ci.md").read_text()
-DOCUMENTED = re.findall(r"(?ms)^```yaml\n(# \.github/workflows/.*?)^```$", MANUAL)
+DOCUMENTED = re.findall(
+    r"(?ms)^```yaml\n(# \.github/workflows/.*?)^```$", MANUAL + (ROOT / "docs" / "nightly.md").read_text()
+)
 
 
 def lint(repository: Path) -> _process.Completed:

@@ -96,21 +96,24 @@ class Folder:
         return Care(said=reasons)
 
 
+def s3_client(endpoint: str = "", region: str = "", *, attempts: int = 2) -> Any:
+    """A client of boto3 with time-outs. Raises `EnvironmentFailure` without the extra ``s3``."""
+    try:
+        import boto3
+        from botocore.config import Config
+    except ImportError as error:
+        raise EnvironmentFailure("S3 needs boto3", remedy="pip install pytest-k8sha[s3]") from error
+    style: Any = {"addressing_style": "path"} if endpoint else {}
+    config = Config(connect_timeout=5, read_timeout=30, retries={"total_max_attempts": attempts}, s3=style)
+    return boto3.client("s3", endpoint_url=endpoint or None, region_name=region or None, config=config)
+
+
 class S3:
     """A bucket of an S3 service, by boto3 (the extra ``s3``). Credentials are found as boto3 finds them."""
 
     def __init__(self, plan: ObjectStorePlan) -> None:
-        try:
-            import boto3
-            from botocore.config import Config
-        except ImportError as error:
-            raise EnvironmentFailure("S3 needs boto3", remedy="pip install pytest-k8sha[s3]") from error
         self._name, self._prefix = plan.bucket, plan.prefix
-        style: Any = {"addressing_style": "path"} if plan.endpoint else {}
-        config = Config(connect_timeout=5, read_timeout=30, retries={"total_max_attempts": 2}, s3=style)
-        self._client = boto3.client(
-            "s3", endpoint_url=plan.endpoint or None, region_name=plan.region or None, config=config
-        )
+        self._client = s3_client(plan.endpoint, plan.region)
 
     def items(self) -> list[Item]:
         items: list[Item] = []

@@ -1,0 +1,172 @@
+"""``k8sha install``: the manifests of a CronJob that runs `k8sha nightly`."""
+
+from __future__ import annotations
+
+import json
+import re
+import tempfile
+from pathlib import Path
+
+import click
+
+from pytest_k8sha import __version__
+from pytest_k8sha.cli import options, run
+from pytest_k8sha.errors import FileProblems, UsageError
+
+FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
+IMAGE = f"localhost/k8sha:{__version__}"
+"""With a host, so that no node looks for the name in a public registry."""
+
+
+@click.command(
+    "install",
+    cls=run.WithRest,
+    options_metavar="[OPTIONS] [-- OPTIONS OF k8sha nightly]",
+    context_settings={"show_default": True},
+)
+@click.option("--schedule", default="0 2 * * *", metavar="CRON", help="When the job runs.")
+@click.option("--time-zone", default="Etc/UTC", help="The time zone of the schedule.")
+@click.option("--image", default=IMAGE, help="The image, built from ci/Containerfile.")
+@click.option("--name", default="k8sha", help="The name of the CronJob and its objects.")
+@click.option("--namespace", default="k8sha", help="A namespace for the job alone; it enforces restricted pods.")
+@click.option("--cluster-name", default="prod", help="What findings call the cluster.")
+@click.option("--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite (default: all). Repeatable.")
+@click.option("--tenants", type=FILE, help="A mapping file. The job may impersonate its personas, and no other.")
+@click.option("--exceptions", type=FILE, help="The file of accepted findings.")
+@click.option("--fleet", type=FILE, help="Judge this fleet by the kubeconfig in the Secret NAME-kubeconfig instead.")
+@click.option("--file", "further_files", type=FILE, multiple=True, help="A file for the job's folder. Repeatable.")
+@click.option("--bucket", metavar="s3://BUCKET/PREFIX", help="Keep the records there instead of on a volume.")
+@click.option("--shards", type=click.IntRange(min=1), default=1, metavar="N", help="Pods that share the fleet.")
+@click.option("--metrics-port", type=click.IntRange(1024, 65535), metavar="PORT", help="Serve /metrics after each run.")
+@options.debug
+def install(
+    *,
+    schedule: str,
+    time_zone: str,
+    image: str,
+    name: str,
+    namespace: str,
+    cluster_name: str,
+    suite: tuple[str, ...],
+    tenants: Path | None,
+    exceptions: Path | None,
+    fleet: Path | None,
+    further_files: tuple[Path, ...],
+    bucket: str | None,
+    shards: int,
+    metrics_port: int | None,
+) -> None:
+    """Print the manifests of a CronJob that runs `k8sha nightly`, with its role and its volume.
+
+    No cluster is contacted: `k8sha install | kubectl apply -f -` installs it. The job's environment, such as
+    K8SHA_NOTIFY and the credentials of a bucket, comes from a Secret with the job's name.
+    """
+    import yaml
+
+    from pytest_k8sha.checks import rights
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.nightly.installation import FLEET, TENANTS, Installation
+    from pytest_k8sha.nightly.store import split_bucket
+    from pytest_k8sha.tenancy import mapping
+
+    _check_schedule(schedule, time_zone)
+    _check_names(name, namespace, cluster_name)
+    suites = options.suites(suite)
+    if bucket:
+        split_bucket(bucket)
+    if shards > 1 and not (bucket and fleet):
+        raise UsageError("shards share a fleet and a bucket", value=shards, remedy="add --fleet and --bucket")
+    if fleet and tenants:
+        raise UsageError("a fleet file names the tenants of its clusters", remedy="add each mapping file with --file")
+    if exceptions:
+        options.read_exceptions(exceptions)
+    identities = mapping.impersonated(mapping.read(tenants)) if tenants else {}
+    paths = [(FLEET, fleet), (TENANTS, tenants), (options.EXCEPTIONS.name, exceptions)]
+    installation = Installation(
+        image=image,
+        schedule=schedule,
+        time_zone=time_zone,
+        name=name,
+        namespace=namespace,
+        cluster=cluster_name,
+        rules=[rule for _, rule in rights.rules(suites, identities)],
+        bucket=bucket or "",
+        shards=shards,
+        metrics_port=metrics_port or 0,
+        args=[*options.split(suite), *_nightly_arguments()],
+        files=_files([*paths, *((path.name, path) for path in further_files)]),
+    )
+    objects = json.loads(json.dumps(list(installation.objects())))  # no shared parts, which YAML would make anchors of
+    console.say(yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip())
+    if image == IMAGE:
+        console.note(f"the nodes need the image {IMAGE}: build it from ci/Containerfile, or name yours with --image")
+
+
+def _nightly_arguments() -> list[str]:
+    """What follows ``--``. A mistake shows here, and not in the first night."""
+    from pytest_k8sha.cli.nightly import nightly
+
+    arguments = run.pytest_arguments()
+    receivers = nightly.make_context("k8sha nightly", list(arguments)).params["notify"]
+    if any("://" in receiver for receiver in receivers):
+        raise UsageError("the URL of a receiver is a secret", remedy="put it into the job's Secret as K8SHA_NOTIFY")
+    return arguments
+
+
+def _check_schedule(schedule: str, time_zone: str) -> None:
+    from zoneinfo import available_timezones
+
+    from pytest_k8sha.chaos.lint import cron
+
+    try:
+        if not schedule.startswith("@") and len(schedule.split()) != 5:
+            raise cron.CronError("it needs five fields")
+        if cron.parse(schedule).never:
+            raise cron.CronError("its day never comes")
+    except cron.CronError as error:
+        raise UsageError(f"this is no schedule ({error})", value=schedule, remedy='e.g. "0 2 * * *"') from error
+    if time_zone != "Etc/UTC" and (zones := available_timezones()) and time_zone not in zones:
+        raise UsageError("unknown time zone", value=time_zone, remedy="e.g. Europe/Berlin")
+
+
+def _check_names(name: str, namespace: str, cluster: str) -> None:
+    from pytest_k8sha.fleet.spec import NAME
+
+    for option, value in {"--name": name, "--namespace": namespace, "--cluster-name": cluster}.items():
+        if not NAME.fullmatch(value):
+            raise UsageError(f"{option} takes a lower-case DNS label of at most 32 characters", value=value)
+    if not namespace.startswith("k8sha"):
+        raise UsageError(
+            "the manifests restrict the pods of their namespace, and `kubectl delete -f` deletes it",
+            value=namespace,
+            remedy="name one that begins with k8sha; the Helm chart installs into any namespace",
+        )
+
+
+def _files(paths: list[tuple[str, Path | None]]) -> dict[str, str]:
+    """The content of the ConfigMap. The fleet and the mapping are read as the job will find them."""
+    from pytest_k8sha.nightly.installation import FLEET, TENANTS
+    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.tenancy import mapping
+
+    files: dict[str, str] = {}
+    with tempfile.TemporaryDirectory(prefix="k8sha-") as folder:
+        for name, path in ((name, path) for name, path in paths if path):
+            if name in files or not re.fullmatch(r"[-._a-zA-Z0-9]+", name):
+                raise UsageError("each file needs a name of its own, of letters, digits and . _ -", value=str(path))
+            try:
+                files[name] = path.read_text("utf-8-sig")
+            except UnicodeDecodeError as error:
+                raise UsageError("a ConfigMap holds text in UTF-8", value=str(path), remedy="save it so") from error
+            Path(folder, name).write_text(files[name], "utf-8")
+        try:
+            if TENANTS in files:
+                mapping.read(Path(folder, TENANTS))
+            clusters = options.read_fleet((), Path(folder, FLEET), Registry()).clusters if FLEET in files else {}
+        except FileProblems as error:
+            remedy = "the job has one folder: refer to other files by their names, and add them with --file"
+            raise UsageError(str(error).replace(f"{folder}/", ""), remedy=remedy) from error
+    for name, order in clusters.items():
+        if order.provider != "context":
+            raise UsageError(f"cluster {name}: the job makes no cluster", value=order.provider, allowed=["context"])
+    return files

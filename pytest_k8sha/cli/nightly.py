@@ -1,0 +1,229 @@
+"""``k8sha nightly``: a read-only run of each cluster, compared with earlier nights."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from pytest_k8sha.cli import options, run
+from pytest_k8sha.errors import EnvironmentFailure, FileProblems, K8shaError, ProgramFailed, UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.nightly.night import Night, Observer
+    from pytest_k8sha.nightly.outcome import Outcome
+    from pytest_k8sha.notifications.receivers import Receiver
+
+SECONDS, COUNT = options.Seconds(), click.IntRange(min=1)
+
+
+@click.command("nightly", cls=run.WithRest, context_settings={"show_default": True})
+@click.argument("selection", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
+@options.clusters
+@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to leave out. Repeatable.")
+@click.option("--records", default="k8sha-records", metavar="FOLDER|s3://BUCKET/PREFIX", help="Where nights are kept.")
+@click.option("--keep", type=COUNT, default=30, metavar="N", help="How many nights are kept.")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    default=Path("k8sha-nightly"),
+    help="The folder for this night's records, index.html, findings.sarif, junit.xml and k8sha.prom.",
+)
+@options.exceptions
+@click.option("--fail-on", type=click.Choice(run.FAIL_ON), default="new", help="What makes the exit code 1.")
+@click.option("--notify", multiple=True, metavar="RECEIVER", help="A receiver (default: K8SHA_NOTIFY). Repeatable.")
+@click.option("--link", metavar="URL", help="The link in a notification; {night} stands for the night's name.")
+@click.option("--push", metavar="URL", help="A Prometheus Pushgateway for the metrics.")
+@click.option("--listen", metavar="[HOST]:PORT", help="Serve /metrics there after the run.")
+@click.option("--linger", type=SECONDS, default=120, metavar="SECONDS", help="How long /metrics is served.")
+@click.option("--parallel", type=COUNT, default=4, metavar="N", help="How many clusters are judged side by side.")
+@click.option("--timeout", type=SECONDS, default=1800, metavar="SECONDS", help="The time limit of one cluster.")
+@click.option("--night", metavar="NAME", help="The night's name, the same in each shard (default: the time).")
+@click.option("--shard", metavar="I/N", help="Shard 0 to N-1 judges every Nth cluster; N/N waits for them and reports.")
+@click.option("--silence", type=SECONDS, default=600, metavar="SECONDS", help="After how long a silent shard is dead.")
+@options.debug
+def nightly(
+    selection: tuple[str, ...],
+    *,
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    skip: tuple[str, ...],
+    records: str,
+    keep: int,
+    out: Path,
+    exceptions: Path | None,
+    fail_on: str,
+    notify: tuple[str, ...],
+    link: str | None,
+    push: str | None,
+    listen: str | None,
+    linger: float,
+    parallel: int,
+    timeout: float,
+    night: str | None,
+    shard: str | None,
+    silence: float,
+) -> None:
+    """Judge clusters read-only, keep the records, and notify when something is new.
+
+    Each cluster is judged in a process of its own at the impact observe.
+
+    \b
+    Exit code: 0 nothing new, 1 a new finding, or a check or cluster that could not be judged (see --fail-on),
+    2 usage, 3 the records, a notification or the metrics could not be delivered.
+    """
+    from pytest_k8sha import _clock, _http
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.nightly import metrics
+    from pytest_k8sha.nightly.outcome import Outcome
+    from pytest_k8sha.notifications.receivers import resolve
+
+    index, shards = _shard(shard, night)
+    receivers = resolve(notify)
+    if push:
+        _http.checked(push)
+    if listen and not (re.fullmatch(r"[^:]*:\d+", listen) and int(listen.rpartition(":")[2]) < 65536):
+        raise UsageError("--listen takes [HOST]:PORT", value=listen, remedy="e.g. :9464")
+    reporting = not shard or index == shards
+    try:
+        names, observer = _observer(cluster, fleet, run.select(selection, skip=options.split(skip)), timeout)
+        accepted = options.read_exceptions(exceptions)
+        tonight = _night(records, night or f"{_clock.wall():%Y%m%d-%H%M%S}", names, shards)
+        if reporting:
+            _prepare(out)
+        if index < shards:
+            with console.working("judging the clusters") as progress:
+                progress(f"night {tonight.name}: judging {', '.join(tonight.clusters_of(index)) or 'no cluster'}")
+                tonight.observe(index, observer, parallel=parallel, progress=progress)
+        if not reporting:
+            return
+        dead = tonight.await_shards(silence=silence, timeout=silence + timeout * len(tonight.clusters_of(0)))
+        outcome = Outcome.of(tonight, tonight.records(out, dead), accepted)
+        outcome.write_reports(out)
+    except (EnvironmentFailure, FileProblems) as error:  # a file that was broken by day must not silence the nights
+        if reporting:
+            _notify_failure(receivers, error)
+        raise
+    _show(outcome, out)
+    delivered = _notify(outcome, receivers, (link or "").replace("{night}", tonight.name))
+    outcome.commit(delivered=delivered, keep=keep)
+    text = metrics.publish(outcome, out / "k8sha.prom", push, delivered=delivered)
+    if listen:
+        with metrics.serving(listen, text) as port:
+            console.note(f"serving /metrics on port {port} for {linger:g} s")
+            _clock.pause(linger)
+    sys.exit(int(outcome.fails(fail_on)) if delivered else EnvironmentFailure.exit_code)
+
+
+def _observer(
+    clusters: tuple[str, ...], fleet: Path | None, chosen: run.Selection, timeout: float
+) -> tuple[list[str], Observer]:
+    """The names of the clusters, and the function that runs pytest on one of them."""
+    from pytest_k8sha import _process
+    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.tenancy.models.registry import Models
+
+    if not clusters and fleet is None:
+        raise UsageError("a cluster is missing", remedy="--cluster prod=context:NAME, or --fleet FILE")
+    spec = options.read_fleet(clusters, fleet and fleet.absolute(), Registry())
+    for order in spec.clusters.values():
+        Models().prepare(order.tenants)  # a mistake in a mapping file is no lost cluster
+    further = run.pytest_arguments()
+
+    def observe(name: str, record: Path, earlier: Path | None) -> None:
+        target = [f"--k8sha-cluster={text}" for text in clusters if text.startswith(f"{name}=")]
+        if fleet:
+            order = spec.clusters[name].model_dump(mode="json", by_alias=True, exclude_unset=True)
+            record.with_name("fleet.json").write_text(json.dumps({"clusters": {name: order}}))
+            target = [f"--k8sha-fleet={record.with_name('fleet.json')}"]
+        argv, environment = run.quiet_pytest(record.parent, chosen)
+        argv += [*target, *further, "--k8sha-impact=observe", f"--k8sha-record={record}"]
+        argv += [f"--k8sha-compare={earlier}"] if earlier else []
+        try:
+            ended = _process.run(argv, env=environment, timeout=timeout, check=False, die_with_parent=True)
+        except ProgramFailed as error:
+            raise ProgramFailed(f"its checks did not end within {timeout:g} s", remedy="raise --timeout") from error
+        if ended.code < 0:
+            raise ProgramFailed(f"pytest was ended by signal {-ended.code}")
+        if not record.exists():
+            raise ProgramFailed(f"pytest ended with {ended.code}: {(ended.stderr or ended.stdout).strip()[-500:]}")
+
+    return list(spec.clusters), observe
+
+
+def _shard(text: str | None, night: str | None) -> tuple[int, int]:
+    if text is None:
+        return 0, 1
+    match = re.fullmatch(r"(\d+)/([1-9]\d*)", text)
+    if not match or int(match[1]) > int(match[2]):
+        raise UsageError("--shard takes I/N, with I from 0 to N", value=text, remedy="e.g. 0/4")
+    if not night:
+        raise UsageError("shards find each other by the name of the night", remedy="give each the same --night NAME")
+    return int(match[1]), int(match[2])
+
+
+def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
+    from pytest_k8sha.nightly.baseline import NIGHT, Baseline
+    from pytest_k8sha.nightly.night import Night
+    from pytest_k8sha.nightly.store import open_store
+
+    if not re.fullmatch(NIGHT, name):
+        raise UsageError("a night's name has letters and digits, and inside also . _ -", value=name)
+    store = open_store(records)
+    baseline = Baseline.load(store)
+    if name in baseline.nights:
+        raise UsageError("this night has been reported already", value=name, remedy="give another --night")
+    return Night(store, baseline, name, clusters, shards)
+
+
+def _prepare(out: Path) -> None:
+    """Removes the copies that the last night left in the folder, and refuses one with other records."""
+    marker = out / ".nightly"
+    try:
+        out.mkdir(parents=True, exist_ok=True)
+        if not marker.exists() and any(out.glob("record*.jsonl")):
+            raise UsageError("the folder has records of another run", value=str(out), remedy="name another --out")
+        marker.touch()
+        for path in out.glob("record-*.jsonl"):
+            path.unlink()
+    except OSError as error:
+        raise EnvironmentFailure(f"{out} cannot be written ({error.strerror})", remedy="name another --out") from error
+
+
+def _show(outcome: Outcome, out: Path) -> None:
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.nightly import message
+    from pytest_k8sha.reports import summary
+
+    accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
+    overview = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted, f"report: {out / 'index.html'}"]
+    for line in (*overview, "", message.title(outcome), *message.lines(outcome)):
+        console.say(line)
+
+
+def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
+    """Whether each receiver has what it was to get."""
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.nightly import message
+    from pytest_k8sha.notifications.delivery import send
+
+    if not outcome.noteworthy:
+        return True
+    deliveries = send(receivers, message.notification(outcome, link))
+    for line in [*map(str, deliveries)] or ["no notification is sent: neither --notify nor K8SHA_NOTIFY is set"]:
+        console.note(line)
+    return not any(delivery.error for delivery in deliveries)
+
+
+def _notify_failure(receivers: Sequence[Receiver], error: K8shaError) -> None:
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.notifications.delivery import Notification, send
+
+    for delivery in send(receivers, Notification("abort", "k8sha: the nightly run failed", str(error))):
+        console.note(str(delivery))

@@ -1,0 +1,127 @@
+"""What earlier nights have reported, and what a night adds to it.
+
+A finding stays in the baseline until its check has judged the subject again. So a night on which a cluster was down
+makes nothing new on the next one.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Annotated
+
+from pydantic import BaseModel, Field, ValidationError
+
+from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.reports.compare import by_key, judged_again, reworded
+from pytest_k8sha.reports.findings import Offender, offenders
+from pytest_k8sha.reports.threshold import is_open, unproved
+
+if TYPE_CHECKING:
+    from pytest_k8sha.nightly.store import Store
+    from pytest_k8sha.reports.model import ReportModel, Result
+
+KEY = "baseline.json"
+NIGHT = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
+NightName = Annotated[str, Field(pattern=NIGHT)]
+"""It names a folder that is deleted one day."""
+
+
+class ClusterBaseline(BaseModel):
+    """``night`` is the last one with a complete record, and ``results`` how many that has. ``overflow`` counts the
+    findings of checks that have more than a record keeps."""
+
+    uid: str = ""
+    version: str = ""
+    night: NightName | None = None
+    results: int = 0
+    findings: list[Offender] = []
+    unjudged: list[str] = []
+    overflow: dict[str, int] = {}
+
+
+class Baseline(BaseModel):
+    """``nights`` are those in the store, the oldest first."""
+
+    nights: list[NightName] = []
+    clusters: dict[str, ClusterBaseline] = {}
+
+    @classmethod
+    def load(cls, store: Store) -> Baseline:
+        """Empty before the first night. Raises `EnvironmentFailure`."""
+        content = store.get(KEY)
+        try:
+            return cls() if content is None else cls.model_validate_json(content)
+        except ValidationError as error:
+            problem = f"{store.location}/{KEY} is damaged: {error.errors()[0]['msg']}"
+            raise EnvironmentFailure(problem, remedy="delete it; the next night reports each finding") from error
+
+    def save(self, store: Store) -> None:
+        store.put(KEY, self.model_dump_json().encode())
+
+    def of(self, cluster: str) -> ClusterBaseline:
+        return self.clusters.get(cluster) or ClusterBaseline()
+
+
+@dataclass
+class Changes:
+    """One cluster on one night. ``baseline`` is what the next night is compared with."""
+
+    baseline: ClusterBaseline
+    new: list[Offender] = field(default_factory=list)
+    unchanged: list[Offender] = field(default_factory=list)
+    resolved: list[Offender] = field(default_factory=list)
+    unjudged: list[Result] = field(default_factory=list)
+    """Results that leave a question open, and did not on the night before."""
+    grown: list[Result] = field(default_factory=list)
+    """Results with more findings than a record keeps, and more than before."""
+    problem: str = ""
+    """Why the cluster was not judged completely. It is reported on every night."""
+
+    @property
+    def noteworthy(self) -> bool:
+        return bool(self.new or self.unjudged or self.grown or self.problem)
+
+
+def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
+    """Compares the model of one cluster, to which the exceptions were applied, with its baseline."""
+    problem = "; ".join([cluster.problem for cluster in model.missing] or unproved(model))
+    if not model.verified:
+        return Changes(before, problem=problem)
+    uid = next((c.uids[0] for c in model.clusters if c.uids and not c.facts.get("made")), before.uid)
+    if before.uid and uid != before.uid:
+        before = ClusterBaseline()
+    outcome = Changes(before.model_copy(update={"uid": uid}), problem=problem)
+    _compare_findings(outcome, model, before)
+    after, open_results = outcome.baseline, [result for result in model.results if is_open(result)]
+    outcome.unjudged = [result for result in open_results if result.name not in before.unjudged]
+    absent = set(before.unjudged) - {result.name for result in model.results}
+    after.unjudged = sorted(absent | {result.name for result in open_results})
+    overflowing = [result for result in model.results if result.partly_kept]
+    outcome.grown = [r for r in overflowing if r.failed_subjects > before.overflow.get(r.name, 0)]
+    counted = {result.name for result in model.results if not is_open(result)}
+    after.overflow = {name: count for name, count in before.overflow.items() if name not in counted}
+    after.overflow |= {result.name: result.failed_subjects for result in overflowing}
+    if not problem:
+        after.night, after.results, after.version = night, len(model.results), model.runs[0].tool_version
+    return outcome
+
+
+def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
+    earlier = {offender.id: offender for offender in before.findings}
+    current = {offender.id: offender for offender in offenders(model)}
+    if before.version and before.version != model.runs[0].tool_version:
+        current = reworded(current, earlier)
+    for id_, offender in current.items():
+        if offender.accepted:
+            continue  # it leaves the baseline, and is new when its exception ends
+        if id_ in earlier:
+            outcome.unchanged.append(replace(offender, since=earlier[id_].since))
+        else:
+            outcome.new.append(offender)
+    results, pending = by_key(model), list[Offender]()
+    for offender in (offender for id_, offender in earlier.items() if id_ not in current):
+        tonight = results.get((offender.check, offender.cluster), [])
+        inapplicable = tonight and all(r.verdict is Verdict.NOT_EVALUATED and not is_open(r) for r in tonight)
+        (outcome.resolved if inapplicable or judged_again(offender, tonight) else pending).append(offender)
+    outcome.baseline.findings = [*outcome.new, *outcome.unchanged, *pending]

@@ -1,0 +1,118 @@
+"""A night as Prometheus metrics: as a text file, for a Pushgateway, and on ``/metrics``."""
+
+from __future__ import annotations
+
+import threading
+from base64 import b64encode
+from collections import Counter
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+from urllib.parse import unquote, urlsplit
+
+from pytest_k8sha import _clock, _files, _http
+from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.failover.http_server import Request, Response, Server
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.model import SEVERITIES
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from pytest_k8sha.nightly.outcome import Outcome
+
+CONTENT_TYPE = {"Content-Type": "text/plain; version=0.0.4; charset=utf-8"}
+GAUGES = {
+    "k8sha_last_run_timestamp_seconds": "When the last run on the cluster ended.",
+    "k8sha_run_complete": "1 if the last run judged the cluster to its end, else 0.",
+    "k8sha_run_duration_seconds": "How long the checks of the cluster took.",
+    "k8sha_results": "Results of checks by suite and verdict.",
+    "k8sha_findings": "Findings by severity and state: new, known or accepted.",
+    "k8sha_check_findings": "Findings of a check that are not accepted.",
+    "k8sha_notification_failed": "1 if a notification of the last run was not delivered, else 0.",
+}
+
+
+def publish(outcome: Outcome, textfile: Path, pushgateway: str | None, *, delivered: bool) -> str:
+    """Writes the file in one step, as node_exporter needs it, pushes it, and returns its text."""
+    text = exposition(outcome, delivered=delivered)
+    _files.write(textfile, text, mode=0o644)
+    if pushgateway:
+        push(pushgateway, text)
+    return text
+
+
+def exposition(outcome: Outcome, *, delivered: bool) -> str:
+    """The text format. Counts of 0 are written too, so that an alert ends when its findings do."""
+    lines = {name: [f"# HELP {name} {text}", f"# TYPE {name} gauge"] for name, text in GAUGES.items()}
+    for cluster in outcome.models:
+        for name, labels, value in _samples(outcome, cluster, delivered=delivered):
+            pairs = ",".join(f'{key}="{_escaped(text)}"' for key, text in {"cluster": cluster, **labels}.items())
+            lines[name].append(f"{name}{{{pairs}}} {value}")
+    return "".join(f"{line}\n" for family in lines.values() for line in family)
+
+
+def _samples(outcome: Outcome, cluster: str, *, delivered: bool) -> Iterator[tuple[str, dict[str, str], float]]:
+    model, changes = outcome.models[cluster], outcome.changes[cluster]
+    yield "k8sha_last_run_timestamp_seconds", {}, int(_clock.epoch())
+    yield "k8sha_run_complete", {}, int(not changes.problem)
+    yield "k8sha_run_duration_seconds", {}, sum(run.duration or 0 for run in model.runs)
+    yield "k8sha_notification_failed", {}, int(not delivered)
+    for suite, totals in model.suites.items():
+        for verdict in Verdict:
+            yield "k8sha_results", {"suite": suite, "verdict": str(verdict)}, totals.counts[verdict]
+    # A finding that could not be judged again is not gone, so the baseline is counted.
+    standing = changes.baseline.findings
+    new = Counter(offender.severity for offender in changes.new)
+    states = {
+        "new": new,
+        "known": Counter(offender.severity for offender in standing) - new,
+        "accepted": Counter(offender.severity for offender in offenders(model) if offender.accepted),
+    }
+    for state, counts in states.items():
+        for severity in SEVERITIES:
+            yield "k8sha_findings", {"severity": severity or "unrated", "state": state}, counts[severity]
+    by_check = Counter({(r.name, r.severity): 0 for r in model.results if r.verdict is not Verdict.NOT_EVALUATED})
+    by_check.update((offender.check, offender.severity) for offender in standing)
+    for (check, severity), count in by_check.items():
+        yield "k8sha_check_findings", {"check": check, "severity": severity or "unrated"}, count
+
+
+def _escaped(text: str) -> str:
+    return text.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")
+
+
+def push(url: str, text: str) -> None:
+    """Replaces a group of a Pushgateway: that of the URL, or ``job="k8sha"``. Raises `EnvironmentFailure`, without the
+    URL's password."""
+    parts, headers = urlsplit(url), dict(CONTENT_TYPE)
+    if parts.username:
+        login = unquote(f"{parts.username}:{parts.password or ''}")
+        headers["Authorization"] = f"Basic {b64encode(login.encode()).decode()}"
+    target = url if "/metrics/job" in parts.path else f"{url.rstrip('/')}/metrics/job/k8sha"
+    try:
+        reply = _http.ask("PUT", target, text.encode(), timeout=30, headers=headers)
+    except _http.FAILURES as error:
+        raise EnvironmentFailure(f"the Pushgateway {parts.hostname} did not answer: {error}") from error
+    if reply.status not in {200, 202}:
+        raise EnvironmentFailure(f"the Pushgateway {parts.hostname} answered {reply.status}: {reply.text[:200]}")
+
+
+@contextmanager
+def serving(listen: str, text: str) -> Iterator[int]:
+    """Answers ``/metrics`` at ``HOST:PORT`` during the block, and gives the port. Raises `EnvironmentFailure`."""
+
+    def answer(request: Request) -> Response:
+        return Response(200, text, CONTENT_TYPE) if request.path == "/metrics" else Response(404)
+
+    try:
+        server = Server(listen, answer, threads=2)
+    except OSError as error:
+        raise EnvironmentFailure(f"/metrics cannot be served ({error.strerror})", value=listen) from error
+    with server:
+        threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
+        try:
+            yield server.server_port
+        finally:
+            server.shutdown()

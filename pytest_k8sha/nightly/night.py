@@ -1,0 +1,143 @@
+"""One night in the store: a record for each cluster, written by one process or by shards."""
+
+from __future__ import annotations
+
+import json
+import tempfile
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.safety.hash_chain import Record
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from pytest_k8sha.nightly.baseline import Baseline
+    from pytest_k8sha.nightly.store import Store
+
+    Observer = Callable[[str, Path, Path | None], None]
+    """Judges a cluster by name into a record, given its earlier one. Raises `K8shaError` when it does not finish."""
+
+HEARTBEAT = 10.0
+"""Seconds between two signs of life of a shard."""
+
+
+def record_key(night: str, cluster: str) -> str:
+    return f"nights/{night}/record-{cluster}.jsonl"
+
+
+@dataclass(frozen=True)
+class Night:
+    """All processes of a night have the same ``name``, ``clusters`` and number of ``shards``."""
+
+    store: Store
+    baseline: Baseline
+    name: str
+    clusters: Sequence[str]
+    shards: int = 1
+
+    def key(self, file: str) -> str:
+        return f"nights/{self.name}/{file}"
+
+    def clusters_of(self, shard: int) -> list[str]:
+        """The shards take the clusters by turns, in the order of their names."""
+        return sorted(self.clusters)[shard :: self.shards]
+
+    def observe(self, shard: int, observer: Observer, *, parallel: int, progress: Callable[[str], None]) -> None:
+        """Judges the clusters of a shard, and stores each record as it comes. Raises `EnvironmentFailure` when the
+        store fails, which is tried before any cluster."""
+        self._beat(shard, done=False)
+        pool = ThreadPoolExecutor(parallel)
+        try:
+            futures = [pool.submit(self._observe, name, observer, progress) for name in self.clusters_of(shard)]
+            while wait(futures, HEARTBEAT).not_done:  # the observer has a deadline for each cluster
+                self._beat(shard, done=False)
+        finally:
+            pool.shutdown(cancel_futures=True)
+        for future in futures:
+            future.result()
+        self._beat(shard, done=True)
+
+    def _beat(self, shard: int, *, done: bool) -> None:
+        status = {"time": _clock.wall().isoformat(timespec="milliseconds"), "done": done}
+        self.store.put(self.key(f"shard-{shard}.json"), json.dumps(status).encode())
+
+    def _observe(self, cluster: str, observer: Observer, progress: Callable[[str], None]) -> None:
+        with tempfile.TemporaryDirectory(prefix="k8sha-") as folder:
+            record, outcome = Path(folder, "record.jsonl"), "recorded"
+            earlier = self.earlier_record(cluster, Path(folder))
+            try:
+                observer(cluster, record, earlier)
+            except K8shaError as error:
+                outcome = str(error)
+                self._record_loss(cluster, outcome)
+            if record.exists():
+                self.store.put(record_key(self.name, cluster), record.read_bytes())
+        progress(f"{cluster}: {outcome}")
+
+    def await_shards(self, *, silence: float, timeout: float) -> dict[int, str]:
+        """Waits for all shards, and returns those that did not finish with the reason. A shard is dead when its status
+        has not changed for ``silence`` seconds of this process's clock."""
+        deadline = _clock.Deadline(timeout)
+        pending: dict[int, tuple[bytes | None, _clock.Deadline]] = {
+            shard: (None, _clock.Deadline(silence)) for shard in range(self.shards)
+        }
+        dead = {}
+        while pending:
+            for shard, (previous, patience) in list(pending.items()):
+                content = self.store.get(self.key(f"shard-{shard}.json"))
+                status = json.loads(content or "{}")
+                if status.get("done"):
+                    del pending[shard]
+                elif content != previous and not deadline.passed:
+                    pending[shard] = content, _clock.Deadline(silence)
+                elif patience.passed or deadline.passed:
+                    reason = f"died; its last sign of life was at {status['time']}" if status else "never started"
+                    reason = reason if patience.passed else f"did not finish within {timeout:g} s"
+                    dead[shard] = f"shard {shard} of {self.shards} {reason}"
+                    del pending[shard]
+            if pending:
+                _clock.pause(min(silence / 4, 2.0))
+        return dead
+
+    def records(self, folder: Path, dead: dict[int, str]) -> dict[str, list[Path]]:
+        """Fetches the records of each cluster. A cluster without any gets one that says why."""
+        records = {}
+        for shard in range(self.shards):
+            for cluster in self.clusters_of(shard):
+                records[cluster] = self._records_of(cluster, folder)
+                if not records[cluster]:
+                    self._record_loss(cluster, dead.get(shard, f"shard {shard} of {self.shards} stored no record"))
+                    records[cluster] = self._records_of(cluster, folder)
+        return dict(sorted(records.items()))
+
+    def earlier_record(self, cluster: str, folder: Path) -> Path | None:
+        """Fetches the last complete record of a cluster."""
+        night = self.baseline.of(cluster).night
+        return self._fetch(record_key(night, cluster), folder) if night else None
+
+    def _records_of(self, cluster: str, folder: Path) -> list[Path]:
+        paths = (self._fetch(record_key(self.name, name), folder) for name in (cluster, f"{cluster}.lost"))
+        return [path for path in paths if path]
+
+    def _fetch(self, key: str, folder: Path) -> Path | None:
+        content = self.store.get(key)
+        if not content:
+            return None
+        path = folder / key.rpartition("/")[2]
+        path.write_bytes(content)
+        return path
+
+    def _record_loss(self, cluster: str, reason: str) -> None:
+        """As a record, so that each report that is made from this night's folder names the loss."""
+        facts = {"name": cluster, "made": False, "unjudged": self.baseline.of(cluster).results or 1}
+        with tempfile.TemporaryDirectory(prefix="k8sha-") as folder:
+            with Record(Path(folder, "record.jsonl"), f"{self.name}-{cluster}") as record:
+                record.append("run.start", {"clusters": [cluster]})
+                record.append("cluster", {**facts, "problem": f"cluster {cluster} was not judged: {reason}"})
+                record.append("run.end", {"exitstatus": 3, "other_failures": 0})
+            self.store.put(record_key(self.name, f"{cluster}.lost"), record.path.read_bytes())

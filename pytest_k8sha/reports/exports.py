@@ -1,0 +1,121 @@
+"""The results of all checks as SARIF 2.1.0 and as JUnit XML, for the pages of a CI."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+from xml.etree import ElementTree as ET
+
+from pytest_k8sha import __version__, _files
+from pytest_k8sha.chaos.lint.output import SCHEMA
+from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.reports.findings import foreign_clusters, of_result, offenders
+from pytest_k8sha.reports.threshold import is_open, unproved
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+    from pathlib import Path
+
+    from pytest_k8sha.reports.findings import Offender
+    from pytest_k8sha.reports.model import ReportModel, Result
+
+LEVELS = {"critical": "error", "high": "error", "medium": "warning", "low": "note", "": "error"}
+_TAGS = {Verdict.FAILED: "failure", Verdict.INCONCLUSIVE: "error", Verdict.NOT_EVALUATED: "skipped"}
+_NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
+
+
+def write(model: ReportModel, *, sarif: Path | None, junit: Path | None, new: Collection[str] | None = None) -> None:
+    """Writes the files that are named. Raises `EnvironmentFailure`."""
+    contents = {sarif: json.dumps(as_sarif(model, new))} if sarif else {}
+    contents |= {junit: as_junit(model)} if junit else {}
+    for path, text in contents.items():
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            _files.write(path, text, mode=0o644)
+        except OSError as error:
+            raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
+
+
+def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str, Any]:
+    """A result for each finding; ``new`` are the ids of those that an earlier run did not have. What was not judged is
+    a notification of the invocation, which then did not succeed: an absent result must not read as a repair."""
+    gaps = [*_problems(model), *(f"{r.name} on {r.cluster}: {r.reason}" for r in model.results if is_open(r))]
+    invocation = {
+        "executionSuccessful": not gaps,
+        "toolExecutionNotifications": [{"level": "error", "message": {"text": text}} for text in gaps],
+    }
+    driver = {"name": "k8sha", "semanticVersion": __version__, "rules": [_rule(g.newest) for g in model.groups]}
+    results = [_result(offender, new) for offender in offenders(model)]
+    run = {"tool": {"driver": driver}, "invocations": [invocation], "results": results}
+    return {"$schema": SCHEMA, "version": "2.1.0", "runs": [run]}
+
+
+def _problems(model: ReportModel) -> list[str]:
+    return [*unproved(model), *(cluster.problem for cluster in model.missing)]
+
+
+def _rule(result: Result) -> dict[str, Any]:
+    return {
+        "id": result.name,
+        "shortDescription": {"text": result.title},
+        "fullDescription": {"text": result.why or result.title},
+        "help": {"text": result.remedy or result.title},
+        "defaultConfiguration": {"level": LEVELS[result.severity]},
+        "properties": {"tags": sorted({result.suite, *result.controls} - {""}), "severity": result.severity},
+    }
+
+
+def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
+    name = f"{offender.cluster or 'fleet'}/{offender.name or offender.check}"
+    location = {
+        # An object of a cluster has no file, and GitHub takes no result without one.
+        "physicalLocation": {"artifactLocation": {"uri": f"clusters/{quote(name)}"}, "region": {"startLine": 1}},
+        "logicalLocations": [{"fullyQualifiedName": name, "kind": "resource"}],
+    }
+    return {
+        "ruleId": offender.check,
+        "level": LEVELS[offender.severity],
+        "message": {"text": re.sub(r"[\[\]]", r"\\\g<0>", _text(offender))},  # brackets would make links
+        "locations": [location],
+        "partialFingerprints": {"k8shaFinding/v1": offender.id},
+        "suppressions": [{"kind": "external", "justification": offender.accepted}] if offender.accepted else [],
+        **({} if new is None else {"baselineState": "new" if offender.id in new else "unchanged"}),
+    }
+
+
+def _text(offender: Offender) -> str:
+    text = ": ".join(filter(None, [offender.subject, offender.seen]))
+    return f"{text}; remedy: {offender.remedy}" if offender.remedy else text
+
+
+def as_junit(model: ReportModel) -> str:
+    """A test suite for each cluster. Inconclusive results and lost clusters are errors; accepted ones are skipped."""
+    root, foreign = ET.Element("testsuites", name="k8sha"), foreign_clusters(model)
+    for cluster in model.clusters:
+        suite = ET.SubElement(root, "testsuite", name=cluster.label)
+        suite.extend(_case(result, foreign=cluster.name in foreign) for result in cluster.results)
+    if problems := _problems(model):
+        suite = ET.SubElement(root, "testsuite", name="run")
+        case = ET.SubElement(suite, "testcase", classname="k8sha", name="The run judged each cluster")
+        ET.SubElement(case, "error", message="; ".join(problems))
+    for element in (root, *root):
+        for key, tag in {"tests": "testcase", "failures": "failure", "errors": "error", "skipped": "skipped"}.items():
+            element.set(key, str(len(element.findall(f".//{tag}"))))
+    return '<?xml version="1.0" encoding="utf-8"?>\n' + _NOT_XML.sub("?", ET.tostring(root, encoding="unicode"))
+
+
+def _case(result: Result, *, foreign: bool) -> ET.Element:
+    name = f"{result.check} {result.title} {''.join(result.nodeid.partition('[')[1:])}" if result.check else result.name
+    classname = f"{result.cluster or 'fleet'}.{result.suite or 'tests'}"
+    case = ET.Element("testcase", classname=classname, name=name.strip(), time=f"{result.duration:.3f}")
+    ET.SubElement(ET.SubElement(case, "properties"), "property", name="k8sha.verdict", value=str(result.verdict))
+    findings = list(of_result(result, foreign=foreign))
+    if result.accepted:
+        ET.SubElement(case, "skipped", message=f"accepted {findings[0].accepted}")
+    elif result.verdict in _TAGS:
+        lines = [f"{offender.id}  {_text(offender)}" for offender in findings if not offender.accepted]
+        ET.SubElement(case, _TAGS[result.verdict], message=result.reason).text = "\n".join(lines)
+    return case

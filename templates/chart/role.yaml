@@ -1,0 +1,68 @@
+# Made by ci/docs.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: k8sha-observe}
+rules:
+- apiGroups: ['']
+  resources: [configmaps, endpoints, events, limitranges, namespaces, nodes, persistentvolumeclaims, persistentvolumes,
+    pods, podtemplates, replicationcontrollers, resourcequotas, secrets, serviceaccounts, services]
+  verbs: [get, list, watch]
+- apiGroups: [about.k8s.io]
+  resources: [clusterproperties]
+  verbs: [get, list, watch]
+- apiGroups: [ceph.rook.io]
+  resources: [cephblockpools, cephclusters, cephfilesystems, cephobjectstores]
+  verbs: [get, list, watch]
+- apiGroups: [cert-manager.io]
+  resources: [certificates]
+  verbs: [get, list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumclusterwidenetworkpolicies, ciliumnetworkpolicies]
+  verbs: [get, list, watch]
+- apiGroups: [crd.antrea.io]
+  resources: [clusternetworkpolicies, networkpolicies]
+  verbs: [get, list, watch]
+- apiGroups: [crd.projectcalico.org]
+  resources: [globalnetworkpolicies, networkpolicies]
+  verbs: [get, list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses]
+  verbs: [get, list, watch]
+- apiGroups: [longhorn.io]
+  resources: [recurringjobs, settings, volumes]
+  verbs: [get, list, watch]
+- apiGroups: [metrics.k8s.io]
+  resources: [nodes, pods]
+  verbs: [get, list, watch]
+- apiGroups: [minio.min.io]
+  resources: [tenants]
+  verbs: [get, list, watch]
+- apiGroups: [multicluster.x-k8s.io]
+  resources: [serviceexports, serviceimports]
+  verbs: [get, list, watch]
+- apiGroups: [multitenancy.example.com]
+  resources: [tenants]
+  verbs: [get, list, watch]
+- apiGroups: [policy.networking.k8s.io]
+  resources: [adminnetworkpolicies, baselineadminnetworkpolicies, clusternetworkpolicies]
+  verbs: [get, list, watch]
+- apiGroups: [projectcalico.org]
+  resources: [globalnetworkpolicies, networkpolicies]
+  verbs: [get, list, watch]
+- apiGroups: [traefik.io]
+  resources: [middlewares]
+  verbs: [get, list, watch]
+# a backup is compared with the objects of every kind; custom resources: `k8sha rbac --api-group NAME`
+- apiGroups: [admissionregistration.k8s.io, apiextensions.k8s.io, apiregistration.k8s.io, apps, autoscaling, batch,
+    certificates.k8s.io, coordination.k8s.io, discovery.k8s.io, events.k8s.io, flowcontrol.apiserver.k8s.io, networking.k8s.io,
+    node.k8s.io, policy, rbac.authorization.k8s.io, resource.k8s.io, scheduling.k8s.io, snapshot.storage.k8s.io,
+    storage.k8s.io, velero.io]
+  resources: ['*']
+  verbs: [get, list, watch]
+# questions to the authoriser; the API server stores none of them
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
+# the health of the API server
+- nonResourceURLs: [/metrics, /livez, /livez/*, /readyz, /readyz/*]
+  verbs: [get]
