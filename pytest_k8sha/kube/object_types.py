@@ -1,10 +1,21 @@
-"""The fields of Kubernetes' own kinds, as its Python client has them."""
+"""The fields of Kubernetes' own kinds, as its Python client has them.
+
+Importing the client and its models takes about a second, so its answers are kept in the user's cache.
+"""
 
 from __future__ import annotations
 
+import json
+import zlib
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
+from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
+
+from pytest_k8sha import _files
+from pytest_k8sha.settings import Settings
 
 
 @dataclass(frozen=True)
@@ -19,20 +30,39 @@ class Field:
 
 def class_of(api_version: str, kind: str) -> str:
     """The name of the client's class for a kind; empty where it has none, such as for a custom resource."""
-    from kubernetes.client import models
-
     group, _, version = api_version.rpartition("/")
     name = f"{version.capitalize()}{kind}"
     builtin = "." not in group or group.endswith(".k8s.io")
-    return name if builtin and hasattr(models, name) else ""
+    return name if builtin and name.isalnum() and fields(name) else ""
 
 
 @cache
 def fields(class_name: str) -> dict[str, Field]:
-    """The fields of one of the client's classes, by the names that manifests give them."""
+    """The fields of one of the client's classes, by the names that manifests give them; none without the class."""
+    path = _cache_folder() / f"{class_name}-{zlib.crc32(class_name.encode()):x}.json"  # macOS ignores the case
+    with suppress(OSError, ValueError, TypeError, AttributeError):
+        return {name: Field(**field) for name, field in json.loads(path.read_bytes()).items()}
+    by_name = _from_client(class_name)
+    with suppress(OSError):
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        _files.write(path, json.dumps(by_name, default=vars))
+    return by_name
+
+
+@cache
+def _cache_folder() -> Path:
+    """One for each release of the client, whose version is in its ``__init__.py``, and of this module."""
+    spec = find_spec("kubernetes")
+    sources = b"".join(Path(path).read_bytes() for path in (__file__, spec.origin if spec else None) if path)
+    return Settings.from_environment().cache / "object-types" / f"{zlib.crc32(sources):x}"
+
+
+def _from_client(class_name: str) -> dict[str, Field]:
     from kubernetes.client import models
 
-    model = getattr(models, class_name)
+    model = getattr(models, class_name, None)
+    if model is None:
+        return {}
     required = _required(model)
     return {
         name: _field(model.openapi_types[attribute], required=attribute in required)

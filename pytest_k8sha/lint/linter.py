@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
@@ -77,16 +78,19 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     documents = [objects.read(text) for text in texts.texts]
     findings += [finding for document in documents for finding in document.findings]
     manifests = [manifest for document in documents for manifest in document.manifests]
-    complete = not any(finding.rule in {objects.UNREADABLE, objects.REFUSED} for finding in findings)
+    broken = {finding.path for finding in findings if finding.rule in {objects.UNREADABLE, objects.REFUSED}}
     result.objects = len(manifests)
-    for together in _applied_together(manifests):
+    for together, complete in _applied_together(manifests, broken):
         applied = ManifestSet(together, namespace or usual_namespace(together), complete)
         findings += _judge(applied, result)
     if strict:
         findings = [replace(f, severity="error") if f.severity == "warning" else f for f in findings]
-    lines = {text.path: linter.split(text.text)[0] for text in texts.texts}
-    for path in dict.fromkeys(finding.path for finding in findings):
-        file_findings = sorted((f for f in findings if f.path == path), key=lambda f: (f.line, f.column, f.rule.id))
+    lines = {text.path: linter.split(text.text)[0] for text in texts.texts if "k8sha" in text.text}
+    by_path: dict[str, list[Finding]] = {}
+    for finding in findings:
+        by_path.setdefault(finding.path, []).append(finding)
+    for path, file_findings in by_path.items():
+        file_findings.sort(key=lambda f: (f.line, f.column, f.rule.id))
         result.findings += [finding for finding in file_findings if finding.rule is objects.UNREADABLE]
         judged = [finding for finding in file_findings if finding.rule is not objects.UNREADABLE]
         kept, allowed = linter.apart_by_comments(judged, lines.get(path, []))
@@ -95,16 +99,21 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     return result
 
 
-def _applied_together(manifests: Sequence[Manifest]) -> Iterator[list[Manifest]]:
-    """The manifests in sets that one cluster can hold. Where two files have the same object, they are alternatives,
-    such as one for each environment: their folders are judged apart, or else the files."""
-    for key in (lambda _: "", lambda m: str(Path(m.path).parent), lambda m: m.path):
-        sets: dict[str, list[Manifest]] = {}
-        for manifest in manifests:
-            sets.setdefault(key(manifest), []).append(manifest)
-        if all(_are_distinct(applied) for applied in sets.values()):
-            break
-    yield from sets.values()
+def _applied_together(manifests: Sequence[Manifest], broken: set[str]) -> Iterator[tuple[Sequence[Manifest], bool]]:
+    """The manifests in sets that one cluster can hold, and whether none of the ``broken`` files belongs to the set.
+    Where two files have the same object, they are alternatives, such as one for each environment: the folders are
+    judged apart, and so are the files of a folder that has both."""
+    if _are_distinct(manifests):
+        yield manifests, not broken
+        return
+    folders: dict[Path, list[Manifest]] = {}
+    for manifest in manifests:
+        folders.setdefault(Path(manifest.path).parent, []).append(manifest)
+    for folder, members in folders.items():
+        if _are_distinct(members):
+            yield members, all(Path(path).parent != folder for path in broken)
+        else:
+            yield from ((list(group), path not in broken) for path, group in groupby(members, lambda m: m.path))
 
 
 def _are_distinct(manifests: Iterable[Manifest]) -> bool:

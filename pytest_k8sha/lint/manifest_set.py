@@ -136,8 +136,8 @@ class ManifestSet:
 
     def later_labels(self, namespace: str, selector: Mapping[str, Any]) -> list[str]:
         """The labels of a selector that no template has and that pods may get later: from the controller that makes
-        them, or from a program that may change pods, as Patroni marks the leader. Empty where these are not why the
-        selector matches nothing."""
+        them, or from a program that may change pods, as Patroni marks the leader, or that makes pods of its own.
+        Empty where these are not why the selector matches nothing."""
         match_labels = (
             selector.get("matchLabels") or {} if {"matchLabels", "matchExpressions"} & {*selector} else selector
         )
@@ -146,15 +146,18 @@ class ManifestSet:
         templates += [pod["metadata"].get("labels") or {} for pod in indexes.pods[namespace]]
         later = [key for key in match_labels if not any(key in labels for labels in templates)]
         stable_labels = {key: value for key, value in match_labels.items() if key not in later}
+        if not stable_labels and "create" in self._verbs_on_pods:
+            return later
         if not any(covers(stable_labels, labels) for labels in templates):
             return []
-        return later if self._pods_are_changed or CONTROLLER_LABELS.issuperset(later) else []
+        return later if self._verbs_on_pods - {"create"} or CONTROLLER_LABELS.issuperset(later) else []
 
     @cached_property
-    def _pods_are_changed(self) -> bool:
-        """Whether a role lets a program change pods."""
+    def _verbs_on_pods(self) -> set[str]:
+        """The verbs by which a role lets a program make or change pods."""
         rules = [rule for role in self.of_kind("Role", "ClusterRole") for rule in role.data.get("rules") or []]
-        return any(Rule.of(rule).matches(Pair(verb, "", "pods")) for rule in rules for verb in ("patch", "update"))
+        verbs = ("create", "patch", "update")
+        return {verb for rule in rules for verb in verbs if Rule.of(rule).matches(Pair(verb, "", "pods"))}
 
     def shows_services(self, namespace: str) -> bool:
         """Whether the manifests seem to have all Services of a namespace."""

@@ -68,11 +68,36 @@ SERVED = {
     "ClusterRole": "rbac.authorization.k8s.io/v1",
     "RoleBinding": "rbac.authorization.k8s.io/v1",
     "ClusterRoleBinding": "rbac.authorization.k8s.io/v1",
+    "CustomResourceDefinition": "apiextensions.k8s.io/v1",
+    "APIService": "apiregistration.k8s.io/v1",
+    "MutatingWebhookConfiguration": "admissionregistration.k8s.io/v1",
+    "ValidatingWebhookConfiguration": "admissionregistration.k8s.io/v1",
+    "FlowSchema": "flowcontrol.apiserver.k8s.io/v1",
+    "PriorityLevelConfiguration": "flowcontrol.apiserver.k8s.io/v1",
+    "PriorityClass": "scheduling.k8s.io/v1",
+    "RuntimeClass": "node.k8s.io/v1",
+    "EndpointSlice": "discovery.k8s.io/v1",
+    "StorageClass": "storage.k8s.io/v1",
+    "CSIDriver": "storage.k8s.io/v1",
+    "Job": "batch/v1",
+    **dict.fromkeys(["Pod", "Service", "ConfigMap", "Secret", "ServiceAccount", "PersistentVolumeClaim"], "v1"),
 }
-"""Kinds that had other versions, by the one that is served."""
-GROUPS = frozenset({"extensions", *(version.partition("/")[0] for version in SERVED.values())})
+"""The version in which a kind is served. Autoscalers are served as ``autoscaling/v1`` too."""
+GROUPS = frozenset({"extensions", *(version.rpartition("/")[0] for version in SERVED.values())})
 
-UNCHANGED = frozenset(["Deployment", "StatefulSet", "DaemonSet", "PodDisruptionBudget"])
+UNCHANGED = frozenset(
+    [
+        "Deployment",
+        "StatefulSet",
+        "DaemonSet",
+        "PodDisruptionBudget",
+        "CronJob",
+        "Role",
+        "ClusterRole",
+        "RoleBinding",
+        "ClusterRoleBinding",
+    ]
+)
 """Kinds whose earlier versions have the same fields."""
 
 SPECIFIED = {
@@ -167,8 +192,20 @@ def read(text: Text) -> Document:
                 manifest = Manifest(text.path, root, data, document.shared, source)
                 if _check(report, manifest):
                     result.manifests.append(manifest)
+            if variable := _unfilled(root, report):
+                message = (
+                    f"it has {variable.raw}, as templates do, and was not rendered: envsubst < FILE | k8sha lint -"
+                )
+                return Document(findings=[_finding(UNREADABLE, text, tree.Mistake(*variable.place, ""), message)])
             result.findings += report.findings
     return result
+
+
+def _unfilled(root: tree.Node, report: Report) -> tree.Node | None:
+    """A value such as ``${REPLICAS}`` where no text can stand."""
+    refused = {finding.field for finding in report.findings if finding.rule is REFUSED}
+    nodes = root.walk() if refused else ()
+    return next((node for node in nodes if node.field in refused and re.match(r"\$[{\w]", node.raw)), None)
 
 
 def _finding(rule: Rule, text: Text, mistake: tree.Mistake, message: str) -> Finding:
@@ -210,7 +247,10 @@ def _check(report: Report, manifest: Manifest) -> bool:
     class_name = object_types.class_of(version, kind)
     if not class_name and "." in manifest.group and manifest.group not in GROUPS:
         return True  # a custom resource
-    if not class_name and kind in SERVED:
+    if kind == "PodSecurityPolicy":
+        remedy = "remove it, and label the namespace for Pod Security Admission"
+        report.add(REMOVED, manifest.root.get("kind"), f"no current Kubernetes serves {kind}", remedy=remedy)
+    if kind in SERVED and (not class_name or manifest.group != SERVED[kind].rpartition("/")[0]):
         message = f"no current Kubernetes serves {kind} as {version}"
         report.add(REMOVED, manifest.root.get("apiVersion"), message, remedy=f"write apiVersion: {SERVED[kind]}")
         class_name = object_types.class_of(SERVED[kind], kind) if kind in UNCHANGED else ""

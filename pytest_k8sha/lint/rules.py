@@ -55,6 +55,13 @@ def _three_replicas(applied: ManifestSet) -> Iterator[RuleResult]:
     return (result for result in references.replicas(applied.inventory, 3) if result.subject not in single)
 
 
+def _coverage(applied: ManifestSet) -> Iterator[RuleResult]:
+    for result in budgets.coverage(applied.inventory):
+        if result.ok is False and not applied.complete:
+            result = replace(result, ok=None, seen="its budget may be in a manifest that cannot be read", open=True)
+        yield result
+
+
 def _rollout(applied: ManifestSet) -> Iterator[RuleResult]:
     """Of a StatefulSet with one replica AVL-WRK-001 has the finding."""
     return (result for result in budgets.rollout(applied.inventory) if result.ok or result.field != "spec.replicas")
@@ -132,7 +139,7 @@ AVAILABILITY: dict[str, dict[str, Judge]] = {
         "AVL-WRK-005": _images,
     },
     "test_budgets.py": {
-        "AVL-PDB-001": lambda d: budgets.coverage(d.inventory) if d.complete else (),
+        "AVL-PDB-001": _coverage,
         "AVL-PDB-002": lambda d: budgets.satisfiable(d.inventory),
         "AVL-WRK-006": _rollout,
     },

@@ -7,10 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.tenancy import access, grants, resource_limits
 from pytest_k8sha.tenancy.admission_rules import AdmissionRule
-from pytest_k8sha.tenancy.network import policy
-from pytest_k8sha.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.tenancy.network.policy_gaps import OUTSIDE
-from pytest_k8sha.tenancy.network.reachability import unused
 from pytest_k8sha.workloads.model import RuleResult, subject
 
 if TYPE_CHECKING:
@@ -18,6 +14,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.errors import FileProblem
     from pytest_k8sha.lint.manifest_set import ManifestSet
+    from pytest_k8sha.tenancy.network.endpoints import Pod
     from pytest_k8sha.workloads.model import Object
 
 BUILT_IN = {
@@ -74,6 +71,11 @@ def _is_tolerable(rule: Mapping[str, Any]) -> bool:
 
 def unused_policies(applied: ManifestSet) -> Iterator[RuleResult]:
     """Each NetworkPolicy can be understood, and selects a pod, where the manifests show the pods."""
+    if not applied.of_kind("NetworkPolicy"):  # importing their model takes longer than judging most folders
+        return
+    from pytest_k8sha.tenancy.network import policy
+    from pytest_k8sha.tenancy.network.reachability import unused
+
     policies = []
     for manifest in applied.of_kind("NetworkPolicy"):
         problems: list[FileProblem] = []
@@ -96,6 +98,9 @@ def unused_policies(applied: ManifestSet) -> Iterator[RuleResult]:
 
 def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
     """One pod for each template, by namespace. Their addresses are not known yet."""
+    from pytest_k8sha.tenancy.network.endpoints import Namespace, Pod
+    from pytest_k8sha.tenancy.network.policy_gaps import OUTSIDE
+
     templates: list[Object] = [
         {"metadata": {"name": w.name, "namespace": w.namespace, "labels": w.labels}, "spec": w.pod}
         for w in applied.inventory.workloads

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.chaos.lint import tree
 from pytest_k8sha.checks.catalogue import Catalogue
+from pytest_k8sha.kube import object_types
 from pytest_k8sha.lint import files, rules
 from pytest_k8sha.lint.linter import Result, lint
 from pytest_k8sha.lint.objects import RULES
@@ -144,3 +145,59 @@ def test_no_check_of_workloads_is_forgotten() -> None:
     reading = {check for check, spec in catalogue.checks.items() if spec.impact <= Impact.REHEARSE}
     assert reading <= judged | {*rules.NEED_A_CLUSTER}
     assert not judged & {*rules.NEED_A_CLUSTER}
+
+
+def test_a_mistake_in_one_folder_does_not_change_the_findings_of_another(tmp_path: Path) -> None:
+    """Neither a file that cannot be read, nor two files with the same object."""
+    documents = (DATA / "good" / "web.yaml").read_text().split("\n---\n")
+    for folder in ("good", "bare", "broken"):
+        (tmp_path / folder).mkdir()
+        for index, document in enumerate(documents):
+            if folder == "good" or "PodDisruptionBudget" not in document:
+                (tmp_path / folder / f"{index}.yaml").write_text(document)
+    (tmp_path / "broken" / "budget.yaml").write_text("a: [")
+    assert "AVL-PDB-001" in [check for check, _, _ in linted(tmp_path / "broken").unknown]
+    (tmp_path / "broken" / "copy.yaml").write_text(documents[0])
+    findings = {(Path(finding.path).parent.name, finding.rule.id) for finding in linted(tmp_path).findings}
+    assert {finding for finding in findings if finding[0] != "broken"} == {("bare", "AVL-PDB-001")}
+
+
+@pytest.mark.parametrize(
+    ("version", "kind", "spec", "rule", "advice"),
+    [
+        ("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition", {}, "LNT-004", "apiextensions.k8s.io/v1"),
+        ("policy/v1beta1", "PodSecurityPolicy", {}, "LNT-004", "Pod Security Admission"),
+        ("apps/v1", "Service", {}, "LNT-004", "write apiVersion: v1"),
+        ("v1", "Service", {"ports": [{"port": "${HTTP}"}, {"port": "$GRPC"}]}, "LNT-001", "envsubst"),
+    ],
+)
+def test_what_cannot_be_applied_is_one_finding(version: str, kind: str, spec: Any, rule: str, advice: str) -> None:
+    """A removed version, a removed kind, a wrong group, variables of a template."""
+    text = json.dumps({"apiVersion": version, "kind": kind, "metadata": {"name": "a"}, "spec": spec})
+    (finding,) = lint(files.Texts([files.Text("a.json", text)])).findings
+    assert (finding.rule.id, advice in finding.message + finding.remedy) == (rule, True)
+
+
+def test_cached_fields_are_those_of_the_client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A damaged entry is written again, and a sound one needs no client."""
+    monkeypatch.setattr(object_types, "_cache_folder", lambda: tmp_path)
+    fields = object_types.fields.__wrapped__
+    expected = fields("V1ServicePort")
+    assert expected["port"] == object_types.Field("int", required=True)
+    next(tmp_path.iterdir()).write_text("[")
+    assert fields("V1ServicePort") == expected
+    monkeypatch.delattr(object_types, "_from_client")
+    assert fields("V1ServicePort") == expected
+
+
+@pytest.mark.parametrize(
+    ("verb", "selector", "reported"),
+    [("create", "role: worker", False), ("get", "role: worker", True), ("create", "app: wbe", True)],
+)
+def test_a_service_may_select_pods_that_a_program_creates(verb: str, selector: str, reported: bool) -> None:
+    """A wrong value of a label that the templates have is still a finding."""
+    text = (DATA / "good" / "web.yaml").read_text().replace("selector: {app: web}", f"selector: {{{selector}}}")
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "web"}}
+    role_text = json.dumps({**role, "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]})
+    result = lint(files.Texts([files.Text("web.yaml", text), files.Text("role.json", role_text)]))
+    assert ("AVL-SEL-001" in {finding.rule.id for finding in result.findings}) == reported
