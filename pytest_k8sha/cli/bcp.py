@@ -86,7 +86,7 @@ def check(
     if fix:
         fixed = [change for entry in opened.trackings for change in metrics.correct(entry.document, entry.content)]
         opened = files.load(paths or [Path()])
-    findings, notes = review.contradictions(opened, day), review.unknown_recoveries(opened)
+    findings, notes = review.contradictions(opened, day, history.drills), review.unknown_recoveries(opened)
     (findings if records else notes).extend(review.unproved(opened, history))
     if as_json:
         groups = {"findings": findings, "notes": notes, "fixed": fixed}

@@ -13,7 +13,7 @@ from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.continuity import files, metrics, proof
 from pytest_k8sha.continuity.editing import edited
-from pytest_k8sha.continuity.history import History
+from pytest_k8sha.continuity.history import History, cluster_uids
 from pytest_k8sha.errors import EnvironmentFailure, Inconclusive, UsageError
 
 if TYPE_CHECKING:
@@ -98,7 +98,7 @@ class _Tracker:
             criteria = entry.verify_by
             if criteria is None or (criteria.drill, criteria.finding) != (drill.plan.name, finding.subject):
                 continue
-            if set(criteria.clusters) != set(drill.plan.clusters):
+            if set(criteria.clusters) != set(drill.plan.clusters) or set(criteria.uids) != cluster_uids(drill):
                 continue
             if criteria.after and criteria.after >= drill.started:
                 return
@@ -162,11 +162,7 @@ def _improvement(drill: DrillResult, finding: Finding) -> dict[str, Any]:
     """The drill that closes it needs the same faults, and the step or the limit that the finding is about."""
     plan, objective = drill.plan, drill.objectives.get(finding.subject)
     faults = {event.step for event in drill.events if event.kind == "fault"}
-    steps = [
-        step.name
-        for step in drill.steps.values()
-        if step.phase != "rollback" and (step.id in faults or finding.subject in {step.name, f"step {step.name}"})
-    ]
+    steps = [step.name for step in drill.steps.values() if step.id in faults or step.name == finding.subject]
     return {
         "title": finding.text,
         "source": f"drill {plan.name} of {drill.started.date()}",
@@ -180,8 +176,9 @@ def _improvement(drill: DrillResult, finding: Finding) -> dict[str, Any]:
             "drill": plan.name,
             "finding": finding.subject,
             "clusters": list(plan.clusters),
+            "uids": sorted(cluster_uids(drill)),
             "objectives": {objective.name: objective.limit} if objective else {},
-            "steps": steps,
+            "steps": list(dict.fromkeys(steps)),
             "after": drill.started.isoformat(),
         },
     }

@@ -72,6 +72,12 @@ def carried_out(drill: drill_record.DrillResult) -> bool:
     return drill.intact and (ended or drill.verdict is Verdict.FAILED)
 
 
+def cluster_uids(drill: drill_record.DrillResult) -> frozenset[str]:
+    """Of the clusters that k8sha did not make. A rehearsal may give a local cluster the name of one in production."""
+    existing = [facts for facts in drill.clusters.values() if facts.get("made") is False]
+    return frozenset(str(facts["uid"]) for facts in existing if facts.get("uid"))
+
+
 def outcome(drill: drill_record.DrillResult) -> str:
     """Such as ``passed on 2026-03-10`` or ``inconclusive (aborted) on 2026-03-10``."""
     status = drill.end.status if drill.intact else "its record was changed"

@@ -37,6 +37,7 @@ class Criteria(Part):
     drill: str = Field(default="", description="the name of a drill")
     check: str = Field(default="", description="the id of a check")
     clusters: list[str] = Field(default_factory=list, description="where it has to pass; a check needs at least one")
+    uids: list[str] = Field(default_factory=list, description="of kube-system in the clusters of the drill")
     finding: str = Field(default="", description="the subject of a finding that the drill must not have")
     objectives: dict[str, float] = Field(default_factory=dict, description="limits to meet, in seconds or percent")
     steps: list[str] = Field(default_factory=list, description="the names of steps that the drill has to pass")
@@ -114,7 +115,9 @@ def _mistakes(tracking: Tracking) -> Iterator[tuple[tuple[Any, ...], str]]:
             yield field, "needs either `drill` or `check`"
         elif criteria and criteria.check and not criteria.clusters:
             yield field, f"needs the `clusters` on which {criteria.check} has to pass, such as [prod]"
-        elif criteria and criteria.check and (criteria.finding or criteria.objectives or criteria.steps):
-            yield field, "`finding`, `objectives` and `steps` apply to a drill, not to a check"
+        elif (
+            criteria and criteria.check and (criteria.uids or criteria.finding or criteria.objectives or criteria.steps)
+        ):
+            yield field, "`uids`, `finding`, `objectives` and `steps` apply to a drill, not to a check"
     if circle := cycle({improvement.id: improvement.dependencies for improvement in tracking.improvements}):
         yield ("improvements",), f"these wait for each other in a circle: {' → '.join([*circle, circle[0]])}"

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.continuity.history import against, outcome
+from pytest_k8sha.continuity.history import against, cluster_uids, outcome
 from pytest_k8sha.continuity.improvements import Criteria
 from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.model import Verdict
@@ -43,6 +43,9 @@ def of(improvement: Improvement, history: History) -> Proof:
     if not drills:
         clusters = f" on {', '.join(criteria.clusters)}" if criteria.clusters else ""
         raise Inconclusive(f"no record has the drill {criteria.drill}{clusters}")
+    drills = [drill for drill in drills if cluster_uids(drill).issuperset(criteria.uids)]
+    if not drills:
+        raise Inconclusive(f"the drill {criteria.drill} ran on other clusters than those of `verify_by.uids`")
     drill = drills[-1]
     if objection := next(_objections(drill, improvement, criteria), ""):
         raise Inconclusive(f"the drill {drill.plan.name} {objection}")
@@ -124,9 +127,18 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
     return Proof(method, day, sorted({record.head for _, record in cited}))
 
 
+def _made(record: RecordFile, cluster: str) -> set[object]:
+    facts = [line["data"] for line in record.lines if line["kind"] == "cluster"]
+    return {data.get("made") for data in facts if data.get("name") == cluster and data.get("uid")}
+
+
 def _results(history: History, check: str, cluster: str) -> Iterator[tuple[Line, RecordFile]]:
-    """A check across clusters counts for each cluster of its run."""
+    """A check across clusters counts for each cluster of its run. Where a name is that of an existing cluster, one
+    that k8sha made under the same name does not count."""
+    existing = any(False in _made(record, cluster) for record in history.records)
     for record in history.records:
+        if existing and True in _made(record, cluster):
+            continue
         fleet: list[str] = []
         for line in record.lines:
             data = line["data"]

@@ -7,7 +7,7 @@ from datetime import timedelta
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.continuity.history import against, carried_out
+from pytest_k8sha.continuity.history import against, carried_out, cluster_uids
 from pytest_k8sha.model import Verdict
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class Readiness:
     def latest(self) -> list[DrillResult]:
         """The newest run of each drill on each set of clusters. A changed record is not skipped: it may have failed."""
         runs = [run for run in self.runs if carried_out(run) or not run.intact]
-        return list({(run.plan.name, frozenset(run.plan.clusters)): run for run in runs}.values())
+        return list({(run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)): run for run in runs}.values())
 
     @property
     def current(self) -> list[DrillResult]:

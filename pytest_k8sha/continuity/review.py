@@ -10,14 +10,16 @@ from pytest_k8sha.continuity import proof
 from pytest_k8sha.continuity.bia import Service
 from pytest_k8sha.continuity.entries import duration_text
 from pytest_k8sha.continuity.files import KEYS
+from pytest_k8sha.continuity.history import carried_out
 from pytest_k8sha.continuity.improvements import PASSED
 from pytest_k8sha.continuity.metrics import outdated
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
     from datetime import date
 
     from pytest_k8sha.continuity.bia import Bia
+    from pytest_k8sha.continuity.drill_record import DrillResult
     from pytest_k8sha.continuity.files import Files
     from pytest_k8sha.continuity.history import History
     from pytest_k8sha.continuity.improvements import Improvement, Tracking
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
     """Fields by the names of the model, and what is wrong with them."""
 
 
-def contradictions(files: Files, today: date) -> list[FileProblem]:
+def contradictions(files: Files, today: date, runs: Sequence[DrillResult] = ()) -> list[FileProblem]:
     """Each with its file, line and field, in the order of the files."""
     problems: list[FileProblem] = []
     schedules = [opened.content for opened in files.schedules]
@@ -38,7 +40,7 @@ def contradictions(files: Files, today: date) -> list[FileProblem]:
     for analysis in files.impact_analyses:
         rules = [_objectives(analysis.content), _scenarios(analysis.content), _backups(analysis.content)]
         if schedules:
-            rules.append(_without_drill(analysis.content, schedules, today))
+            rules.append(_without_drill(analysis.content, schedules, runs, today))
         problems += [analysis.document.problem(*problem) for rule in rules for problem in rule]
     for calendar in files.schedules:
         rules = [_quarters(calendar.content), _services(calendar.content, services)]
@@ -135,7 +137,7 @@ def _backups(bia: Bia) -> Problems:
             yield ("critical_resources", index, "ha_config", "backup_frequency"), message
 
 
-def _without_drill(bia: Bia, schedules: list[Schedule], today: date) -> Problems:
+def _without_drill(bia: Bia, schedules: list[Schedule], runs: Sequence[DrillResult], today: date) -> Problems:
     drills = [drill for schedule in schedules for _, drill in schedule.drills() if drill.date.year == today.year]
     reason = (
         f"no drill of {today.year} names it; list it under `services` of the drill that covers it"
@@ -144,6 +146,10 @@ def _without_drill(bia: Bia, schedules: list[Schedule], today: date) -> Problems
     )
     names = [service.name for service in bia.services]
     for position, service in enumerate(bia.services):
+        if any(
+            run.plan.service == service.name and run.started.year == today.year and carried_out(run) for run in runs
+        ):
+            continue
         if service.criticality == "critical" and not any(drill.covers(service.name, names) for drill in drills):
             yield ("services", position, "name"), f"{service.name} is critical, and {reason}"
 

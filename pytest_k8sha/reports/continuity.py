@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from datetime import date
 
-    from pytest_k8sha.continuity.drill_record import Objective
+    from pytest_k8sha.continuity.drill_record import DrillResult, Objective
     from pytest_k8sha.continuity.files import Files
     from pytest_k8sha.continuity.history import History
     from pytest_k8sha.continuity.improvements import Improvement
@@ -132,6 +132,7 @@ class Binder:
             measured=_measured,
             mean_time=_mean_time,
             outcome=outcome,
+            clusters=_clusters,
             recovery_steps=readiness.recovery_steps,
             redacted=lambda data: redactor.redact(plain(data)),
             doubt=lambda improvement: proof.doubt(improvement, self.history),
@@ -141,7 +142,10 @@ class Binder:
             today=self.today,
             spans=SPANS,
             occurrences=calendar.occurrences(self.files.drills, self.history.drills, self.today),
-            gaps=[*review.contradictions(self.files, self.today), *review.unknown_recoveries(self.files)],
+            gaps=[
+                *review.contradictions(self.files, self.today, self.history.drills),
+                *review.unknown_recoveries(self.files),
+            ],
         )
         return environment
 
@@ -152,6 +156,11 @@ def _text(value: Any) -> str:
     if isinstance(value, list | tuple):
         return ", ".join(map(_text, value))
     return "" if value is None else str(value)
+
+
+def _clusters(run: DrillResult) -> list[str]:
+    """A reader must not take a rehearsal for a drill in production."""
+    return [f"{name} (test cluster)" if run.clusters.get(name, {}).get("made") else name for name in run.plan.clusters]
 
 
 def _measured(objective: Objective | None) -> str:

@@ -14,6 +14,7 @@ from click.testing import CliRunner, Result
 from pytest_k8sha import _clock
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.continuity import drill_record, files, follow_up
+from pytest_k8sha.continuity.history import History
 from pytest_k8sha.errors import UsageError
 from pytest_k8sha.safety.hash_chain import Record
 from tests.unit.drill_sample import write_drill
@@ -91,6 +92,21 @@ def test_a_weaker_drill_closes_nothing(day: int, options: dict[str, Any], edit: 
     assert statuses() == ["open"]
 
 
+def test_a_rehearsal_or_a_rollback_that_did_not_run_closes_nothing() -> None:
+    """The drill failed on an existing cluster, and so did its rollback. It passes on a test cluster of that name."""
+    history = History([*drill(10, rto=SLOW).records, *drill(11).records])
+    failed, passed = history.drills
+    failed.clusters["east"]["made"], passed.clusters["east"]["made"] = False, True
+    failed.steps["r"] = drill_record.Step(id="r", name="Undo", kind="command", phase="rollback")
+    findings = (*failed.end.findings, drill_record.Finding(subject="Undo", text="exit code 1"))
+    failed.end = failed.end.model_copy(update={"findings": findings})
+    follow_up.update([FILE], history)
+    assert statuses() == ["open", "open"]
+    passed.clusters["east"]["made"] = False
+    follow_up.update([FILE], history)
+    assert statuses() == ["completed", "open"]
+
+
 def test_a_changed_record_closes_nothing() -> None:
     """Its verdict was edited."""
     drill(10, rto=SLOW)
@@ -125,20 +141,22 @@ def test_a_drill_closes_what_it_verifies_and_a_person_can_reopen_it() -> None:
 
 
 def test_a_check_closes_when_it_has_passed_on_each_cluster() -> None:
-    """A pass from the day of the opening, or before a failure, does not count."""
+    """A pass from the day of the opening, before a failure, or on a test cluster (day 8) does not count."""
     criteria = "\n        verify_by: {check: AVL-SPR-001, clusters: [eu, us]}\n\n"
     FILE.write_text(CONFIG_MAP.replace("\n\n", criteria))
     nights = [
         ({"eu": "passed", "us": "passed"}, "has not judged eu since 2025-03-06"),
         ({"eu": "passed", "us": "not evaluated"}, "has not judged us"),
         ({"eu": "failed", "us": "passed"}, "has not passed on eu"),
-        ({"eu": "passed"}, "closed IMP-2025-007: the check AVL-SPR-001 on eu, us passed on 2025-03-08"),
+        ({"eu": "passed"}, "has not passed on eu"),
+        ({"eu": "passed"}, "closed IMP-2025-007: the check AVL-SPR-001 on eu, us passed on 2025-03-09"),
     ]
     for day, (verdicts, expected) in enumerate(nights, 5):
         with patch.object(_clock, "wall", return_value=datetime(2025, 3, day, 2, tzinfo=UTC)):
             with Record(Path(f"k8sha-out/record-{day}.jsonl"), "run") as record:
                 record.append("run.start")
                 for cluster, verdict in verdicts.items():
+                    record.append("cluster", {"name": cluster, "uid": cluster, "made": day == 8})
                     record.append("result", {"check": "AVL-SPR-001", "cluster": cluster, "verdict": verdict})
                 record.append("run.end")
         assert expected in bcp("update").output

@@ -111,6 +111,14 @@ def test_only_what_is_overdue_is_notified(monkeypatch: pytest.MonkeyPatch) -> No
     ]
 
 
+def test_a_recorded_drill_covers_a_critical_service() -> None:
+    """Also where the schedule does not name the service."""
+    edit("schedule.yaml", ", 订单数据库", "")
+    assert "订单数据库 is critical, and no drill" in k8sha("bcp", "check").output
+    drill("2026-02-10", service="订单数据库")
+    assert k8sha("bcp", "check").exit_code == 0
+
+
 def verdict_of_shop(today: date = date(2026, 3, 1)) -> str:
     return readiness.of(files.load([Path()]), history.load([], today).drills, today)[1].verdict
 
