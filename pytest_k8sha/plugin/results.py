@@ -15,7 +15,7 @@ from pytest_k8sha.errors import K8shaError
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.plugin.failure_text import Body
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
-from pytest_k8sha.safety.hash_chain import Busy, Record, files
+from pytest_k8sha.safety.hash_chain import Busy, Record, files, salt
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -186,6 +186,7 @@ class Results:
                         "argv": [str(argument) for argument in session.config.invocation_params.args],
                         "shard": "",
                         "clusters": session.names,
+                        "salt": salt(),
                     },
                 )
             except Busy as error:

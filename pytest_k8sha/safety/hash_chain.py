@@ -13,41 +13,30 @@ One process writes a record; a line is one write, so that a crash can only cut t
 from __future__ import annotations
 
 import fcntl
-import json
 import os
 import threading
+from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field
-from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Self, TypedDict
+from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha import _clock
 from pytest_k8sha.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.model import Run
-from pytest_k8sha.safety.json_values import MAX_INT, plain
+from pytest_k8sha.safety import chain_order, record_line
+from pytest_k8sha.safety.chain_order import GENESIS as GENESIS
+from pytest_k8sha.safety.json_values import plain
+from pytest_k8sha.safety.record_line import Line as Line  # noqa: TC001 - a name of this module too
 from pytest_k8sha.safety.redact import Redactor
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
     from pathlib import Path
     from types import TracebackType
 
 DRILL_KINDS = ("drill.start", "drill.step", "drill.event", "drill.objective", "drill.end")
 KINDS = ("run.start", "cluster", "result", "teardown", "note", "run.end", *DRILL_KINDS)
 """What a line can be about; the data of each is described in the documentation of the record."""
-GENESIS = "0" * 64
-"""The ``prev`` of the first line."""
-
-
-class Line(TypedDict):
-    """One line. ``time`` is UTC, ISO 8601."""
-
-    seq: int
-    time: str
-    kind: str
-    data: dict[str, Any]
-    prev: str
-    hash: str
 
 
 @dataclass(frozen=True)
@@ -107,6 +96,12 @@ class Verification:
     length: int
     problems: tuple[Problem, ...]
     crashed: bool
+    continued: bool = False
+    """Each run without an end was a drill that a later run resumed or took back."""
+    unknown_kinds: tuple[str, ...] = ()
+    """Kinds of lines that a newer release wrote."""
+    drill_version: int = 0
+    """The highest format of a drill in the record."""
 
     @property
     def ok(self) -> bool:
@@ -161,6 +156,8 @@ class Record:
         if kind == "run.start" and self._run is not None:
             owner = {"owner": self._run.owner} if isinstance(self._run, Run) else {}
             content = {"run": self._run.id if isinstance(self._run, Run) else self._run, **owner, **content}
+        if kind == "drill.start":
+            content["salt"] = salt()
         clean: dict[str, Any] = self.redactor.redact(plain(content))
         with self._lock:
             if self._fd < 0:
@@ -173,7 +170,7 @@ class Record:
                 "prev": self._head,
                 "hash": "",
             }
-            text, line["hash"] = _encode(line)
+            text, line["hash"] = record_line.encode(line)
             self._write(text)
             if kind in {"run.start", "run.end"}:
                 os.fsync(self._fd)
@@ -248,29 +245,57 @@ def _continued(path: Path) -> RecordFile:
     return before
 
 
-def _encode(line: Line) -> tuple[bytes, str]:
-    """The line as bytes with its newline, and its hash."""
-    import rfc8785  # here, so that reading a record does not need it
-
-    content: dict[str, Any] = {key: value for key, value in line.items() if key != "hash"}
-    body = rfc8785.dumps(content)
-    digest = sha256(body).hexdigest()
-    tail = _tail(line)
-    return body[: -len(tail)] + f'"hash":"{digest}",'.encode() + tail + b"\n", digest
+def salt() -> str:
+    """A random value for a record. A copy without it cannot be used to guess withheld names from the head."""
+    return os.urandom(16).hex()
 
 
-def _tail(line: Line) -> bytes:
-    """What follows the data in the canonical form: the keys sort as data, hash, kind, prev, seq, time."""
-    return f'"kind":"{line["kind"]}","prev":"{line["prev"]}","seq":{line["seq"]},"time":"{line["time"]}"}}'.encode()
+class Reader:
+    """Reads a record line by line and checks its chain, without keeping the lines.
 
+    ``lines`` can be iterated once, and raises as `read` does. The other attributes are final when it is exhausted.
+    """
 
-def _digest(raw: bytes, line: Line) -> str | None:
-    """The hash that the bytes of a line have; None when they are not laid out as `_encode` does."""
-    tail = _tail(line)
-    end = f'"hash":"{line["hash"]}",'.encode() + tail
-    if not raw.startswith(b'{"data":') or not raw.endswith(end):
-        return None
-    return sha256(raw[: -len(end)] + tail).hexdigest()
+    def __init__(self, path: Path, *, canonical: bool = False) -> None:
+        self.path = path
+        self.head, self.length = GENESIS, 0
+        self.problems: list[Problem] = []
+        self.lines = self._scan(canonical=canonical)
+
+    def _raw_lines(self) -> Iterator[bytes]:
+        try:
+            with self.path.open("rb") as file:
+                yield from file
+        except OSError as error:
+            raise UsageError(f"the record cannot be read: {error.strerror}", value=str(self.path)) from error
+
+    def _scan(self, *, canonical: bool) -> Iterator[Line]:
+        links, rest, number = [], b"", 0
+        for number, text in enumerate(self._raw_lines(), start=1):
+            if not text.endswith(b"\n"):
+                rest = text
+                break
+            raw = text[:-1]
+            line = record_line.parse(raw)
+            if line is None:
+                self.problems.append(Problem(number, "format", "not a line of a record"))
+                continue
+            if damage := record_line.damage(raw, line):
+                self.problems.append(Problem(number, "chain", damage))
+            elif canonical and not record_line.canonical(raw, line):
+                self.problems.append(Problem(number, "format", "not in the canonical form of RFC 8785"))
+            else:
+                links.append(chain_order.Link(number, line["seq"], line["prev"], line["hash"]))
+            self.head, self.length = line["hash"], self.length + 1
+            yield line
+        if not self.length and (self.problems or not rest.startswith(b'{"data":'[: len(rest)])):
+            remedy = "give a record.jsonl, or upgrade pytest-k8sha if a newer release wrote it"
+            raise UsageError("not a record: no line of it can be read", value=str(self.path), remedy=remedy)
+        damaged = [problem.line for problem in self.problems]
+        self.problems += [Problem(at, "chain", message) for at, message in chain_order.problems(links, damaged)]
+        if rest:
+            self.problems.append(Problem(number, "cut", "cut short; the run crashed or still writes"))
+        self.problems.sort(key=lambda problem: problem.line)
 
 
 def read(path: Path) -> RecordFile:
@@ -278,67 +303,9 @@ def read(path: Path) -> RecordFile:
 
     Raises `UsageError` when the file cannot be read or has no line of a record in it.
     """
-    try:
-        raw_lines = path.read_bytes().split(b"\n")
-    except OSError as error:
-        raise UsageError(f"the record cannot be read: {error.strerror}", value=str(path)) from error
-    record = RecordFile(path)
-    rest = raw_lines.pop()
-    head, seq = GENESIS, 0
-    for number, raw in enumerate(raw_lines, start=1):
-        line = _parse(raw)
-        if line is None:
-            record.problems.append(Problem(number, "format", "not a line of a record"))
-            continue
-        problem = _check(raw, line, head, seq)
-        if problem:
-            record.problems.append(Problem(number, "chain", problem))
-        # Going on from what the line claims reports one change once, instead of at every line after it.
-        head, seq = line["hash"], line["seq"] + 1
-        record.lines.append(line)
-    if rest:
-        record.problems.append(Problem(len(raw_lines) + 1, "cut", "cut short; the run crashed or still writes"))
-    if not record.lines and (raw_lines or not rest.startswith(b'{"data":'[: len(rest)])):
-        raise UsageError("not a record: no line of it can be read", value=str(path), remedy="give a record.jsonl")
-    return record
-
-
-def _parse(raw: bytes) -> Line | None:
-    try:
-        line = json.loads(raw, parse_int=_number)
-    except (ValueError, RecursionError):
-        return None
-    field_types = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
-    if not isinstance(line, dict) or line.keys() != field_types.keys():
-        return None
-    if not all(isinstance(line[key], type_) for key, type_ in field_types.items()) or isinstance(line["seq"], bool):
-        return None
-    parsed: Line = {
-        "seq": line["seq"],
-        "time": line["time"],
-        "kind": line["kind"],
-        "data": line["data"],
-        "prev": line["prev"],
-        "hash": line["hash"],
-    }
-    return parsed
-
-
-def _check(raw: bytes, line: Line, head: str, seq: int) -> str:
-    """What is wrong with a line that should follow ``head``; empty when nothing is."""
-    try:
-        digest = _digest(raw, line)
-    except UnicodeEncodeError:
-        digest = None
-    if digest is None:
-        return "not in the canonical form; it was edited or written by another program"
-    if digest != line["hash"]:
-        return "its hash does not fit its content; it was edited"
-    if line["seq"] != seq:
-        return f"has the number {line['seq']}, expected {seq}; lines were removed, added or moved"
-    if line["prev"] != head:
-        return "does not follow the line before it; lines were removed, added or moved"
-    return ""
+    reader = Reader(path)
+    lines = list(reader.lines)
+    return RecordFile(path, lines, reader.problems)
 
 
 def files(path: Path) -> list[Path]:
@@ -359,29 +326,47 @@ def verify(path: Path, expect_head: str | None = None, expect_length: int | None
     ``expect_head`` and ``expect_length`` were noted when the run ended; only they show that nothing was cut off the
     end or written anew as a whole. Raises `UsageError` when the file cannot be read or is no record.
     """
-    import rfc8785
+    reader = Reader(path, canonical=True)
+    head = None if expect_head is None else expect_head.strip().lower()
+    kinds: Counter[str] = Counter()
+    open_runs: list[str] = []  # the id of each one's drill, if it has one
+    ended_drills, head_line, drill_version, running = set(), 0, 0, False
+    for line in reader.lines:
+        kind, data = line["kind"], line["data"]
+        kinds[kind] += 1
+        if line["hash"] == head:
+            head_line = reader.length
+        if kind == "run.start":
+            open_runs.append("")
+            running = True
+        elif kind == "run.end":
+            del open_runs[-1:]
+            running = False
+        elif kind in DRILL_KINDS:
+            open_runs[-1:] = [str(data.get("drill"))]
+            if kind == "drill.end":
+                ended_drills.add(open_runs[-1])
+            elif kind == "drill.start" and isinstance(data.get("version"), int):
+                drill_version = max(drill_version, data["version"])
+    problems = [*_anchor_problems(reader, head, expect_length, head_line), *reader.problems]
+    crashed = not kinds["run.end"] or kinds["run.end"] != kinds["run.start"]
+    continued = bool(open_runs) and not running and ended_drills.issuperset(open_runs)
+    unknown = () if reader.problems else tuple(sorted(kinds.keys() - set(KINDS)))
+    return Verification(reader.head, reader.length, tuple(problems), crashed, continued, unknown, drill_version)
 
-    record = read(path)
-    problems = list(record.problems)
-    broken_lines = {problem.line for problem in problems}
-    for number, raw in enumerate(path.read_bytes().split(b"\n")[:-1], start=1):
-        if number in broken_lines:
-            continue
-        try:
-            canonical = rfc8785.dumps(json.loads(raw, parse_int=_number)) == raw
-        except ValueError:
-            canonical = False
-        if not canonical:
-            problems.append(Problem(number, "format", "not in the canonical form of RFC 8785"))
-    if expect_length is not None and expect_length != record.length:
-        problems.append(Problem(0, "anchor", f"the record has {record.length} lines, expected {expect_length}"))
-    if expect_head is not None and expect_head.strip().lower() != record.head:
-        problems.append(Problem(0, "anchor", f"the head is {record.head}, expected {expect_head.strip().lower()}"))
-    problems.sort(key=lambda problem: problem.line)
-    return Verification(record.head, record.length, tuple(problems), record.crashed)
 
-
-def _number(text: str) -> int | float:
-    """A whole number as it was before it was written: above 2^53 - 1 it was a float, which has no point in RFC 8785."""
-    value = int(text)
-    return value if abs(value) <= MAX_INT else float(value)
+def _anchor_problems(reader: Reader, head: str | None, length: int | None, head_line: int) -> Iterator[Problem]:
+    """``head_line`` is the line that has the expected head, or 0."""
+    if length is not None and length != reader.length:
+        yield Problem(0, "anchor", f"the record has {reader.length} lines, expected {length}")
+    if head is None or head == reader.head:
+        return
+    if any(problem.kind != "cut" for problem in reader.problems):
+        cause = ""
+    elif head_line:
+        cause = f"; the lines after line {head_line} were added later"
+    elif length is None or length > reader.length:
+        cause = "; its end was cut off, or it is another record"
+    else:
+        cause = "; it was written anew, or it is another record"
+    yield Problem(0, "anchor", f"the head is {reader.head}, expected {head}{cause}")
