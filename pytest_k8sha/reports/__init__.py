@@ -21,10 +21,9 @@ __all__ = ["as_json", "badge", "load", "make"]
 
 def load(records: Iterable[Path]) -> ReportModel:
     """Reads and merges records. Raises `UsageError` when one of them cannot be read or is none."""
-    from pytest_k8sha.reports.merge import merge
-    from pytest_k8sha.safety.hash_chain import read
+    from pytest_k8sha.reports.merge import merge_files
 
-    return merge([read(path) for path in records])
+    return merge_files(records)
 
 
 def make(

@@ -153,6 +153,31 @@ def render(model: ReportModel, comparison: Comparison | None = None, exceptions:
     )  # fmt: skip
 
 
+def document(template: str, footer: str, **context: Any) -> str:
+    """A template of ``templates/print``: a page without scripts for A4, with ``footer`` on each sheet."""
+    from markupsafe import Markup
+
+    escaped = "".join(f"\\{ord(character):x} " for character in footer[:130])
+    style = (TEMPLATES / "print" / "style.css").read_text("utf-8") + f'@page{{@bottom-left{{content:"{escaped}"}}}}'
+    context |= {"style": Markup(style), "style_hash": _csp_hash(style), "version": __version__}  # noqa: S704
+    return _environment().get_template(f"print/{template}.html.j2").render(context)
+
+
+def render_summary(model: ReportModel, comparison: Comparison | None = None) -> str:
+    """The short report for paper: the totals, what is critical, and a line for each other check that failed."""
+    return document(
+        "summary",
+        f"k8sha report · run {labels.listed([run.id for run in model.runs], 2) if model.runs else 'unknown'}",
+        model=model,
+        headline=labels.headline(model),
+        comparison=comparison,
+        critical=[group for group in model.open_failures if group.severity == "critical"],
+        other=[group for group in model.open_failures if group.severity != "critical"],
+        unjudged_critical=labels.unjudged_critical(model),
+        not_evaluated=by_reason(model.with_verdict(Verdict.NOT_EVALUATED)),
+    )
+
+
 def write(page: str, out: Path) -> Path:
     """Writes ``out/index.html``; a reader sees the old page or the new one, never a half."""
     path = out / "index.html"

@@ -9,6 +9,7 @@ which the records are given does not matter, and a record given twice counts onc
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from pydantic import TypeAdapter
@@ -23,9 +24,11 @@ from pytest_k8sha.reports.model import (
     RunView,
     Teardown,
 )
+from pytest_k8sha.safety.hash_chain import KINDS, Reader
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from pathlib import Path
 
     from pytest_k8sha.safety.hash_chain import Line, RecordFile
 
@@ -43,8 +46,23 @@ def merge(records: Iterable[RecordFile]) -> ReportModel:
     return merger.model()
 
 
+def merge_files(paths: Iterable[Path]) -> ReportModel:
+    """As `merge`, with one line of a file in memory at a time. Raises `UsageError` for a file that is no record."""
+    merger = _Merger()
+    for path in sorted(paths, key=_beginning):
+        merger.add(Reader(path))
+    return merger.model()
+
+
+def _beginning(path: Path) -> tuple[str, str, str]:
+    first = next(Reader(path).lines, None)
+    return (first["time"], first["hash"], str(path)) if first else ("", "", str(path))
+
+
 class _Merger:
     def __init__(self) -> None:
+        self.shared = lru_cache(maxsize=16_384)(str)
+        """Gives equal texts one object: findings repeat their rule, their remedy, and often their subject."""
         self.seen: dict[str, RunView] = {}
         self.results: list[tuple[RunView, Entry]] = []
         self.facts: dict[str, tuple[str, dict[str, Any]]] = {}
@@ -54,15 +72,7 @@ class _Merger:
         self.teardowns: list[Teardown] = []
         self.notes: list[str] = []
 
-    def add(self, record: RecordFile) -> None:
-        if any(
-            digest.head == record.head and digest.length == record.length and record.length for digest in self.digests
-        ):
-            return
-        problems = tuple(str(problem) for problem in record.problems)
-        self.digests.append(Digest(record.path, record.head, record.length, record.intact, problems))
-        if not record.lines:  # it died before its first line: what it was to check is unknown
-            self.runs.append(RunView("unknown", crashed=True))
+    def add(self, record: RecordFile | Reader) -> None:
         run: RunView | None = None
         for line in record.lines:
             if line["hash"] in self.seen:
@@ -72,6 +82,19 @@ class _Merger:
                 run = self._start(line)
             self.seen[line["hash"]] = run
             self._line(line, run)
+        problems = tuple(str(problem) for problem in record.problems)
+        if not record.length:  # it died before its first line: what it was to check is unknown
+            self.runs.append(RunView("unknown", crashed=True))
+        elif any((d.head, d.length, d.problems) == (record.head, record.length, problems) for d in self.digests):
+            return
+        intact = all(problem.kind == "cut" for problem in record.problems)
+        self.digests.append(Digest(record.path, record.head, record.length, intact, problems))
+
+    def _share_texts(self, findings: object) -> None:
+        for finding in findings if isinstance(findings, list) else ():
+            for key, text in finding.items() if isinstance(finding, dict) else ():
+                if isinstance(text, str):
+                    finding[key] = self.shared(text)
 
     def _start(self, line: Line) -> RunView:
         data = line["data"] if line["kind"] == "run.start" else {}
@@ -84,7 +107,8 @@ class _Merger:
         data = line["data"]
         match line["kind"]:
             case "result":
-                result = _result(data, line["time"], run.id)
+                self._share_texts(data.get("findings"))
+                result = recorded_result(data, line["time"], run.id)
                 run.results += 1
                 self.results.append((run, (_moment(result.started), line["seq"], line["hash"], result)))
             case "cluster":
@@ -98,6 +122,10 @@ class _Merger:
                 run.crashed, run.ended, run.interrupted = False, line["time"], end.interrupted
                 run.duration, run.exitstatus = end.duration, end.exitstatus
                 run.other_failures = end.other_failures
+            case kind if kind not in KINDS:
+                note = f"Lines of the kind {kind!r} are not shown: a newer release wrote them. Upgrade pytest-k8sha."
+                if note not in self.notes:
+                    self.notes.append(note)
             case _:
                 pass
 
@@ -148,7 +176,8 @@ def _counting(entries: list[Entry]) -> Result:
     return counts
 
 
-def _result(data: dict[str, Any], time: str, run: str) -> Result:
+def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:
+    """The result in the data of a line that was written at ``time``."""
     result = _RESULT.validate_python({**data, "run": run})
     result.title = result.title or result.name
     result.started = result.started or time

@@ -39,7 +39,7 @@ _Severity = Annotated[
 ]
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Finding(model.Finding):
     """As a record has it."""
 
@@ -58,7 +58,7 @@ class Finding(model.Finding):
 
     def as_dict(self) -> dict[str, str]:
         further = {"since": self.since, "accepted": self.accepted}
-        return super().as_dict() | {key: text for key, text in further.items() if text}
+        return model.Finding.as_dict(self) | {key: text for key, text in further.items() if text}
 
 
 @dataclass(frozen=True)

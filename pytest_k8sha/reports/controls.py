@@ -1,0 +1,70 @@
+"""Which controls of which frameworks a drill is evidence for, and who confirmed that."""
+
+from __future__ import annotations
+
+from datetime import date
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
+
+from pydantic import AnyUrl, Field
+
+from pytest_k8sha._plan_file import Part
+from pytest_k8sha.kube import manifests
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.continuity.drill_record import DrillResult
+
+BUNDLED = Path(__file__).with_name("controls.yaml")
+
+StepKind = Literal[
+    "experiment", "apply", "wait", "snapshot", "restore", "switch", "verify", "command", "manual", "notify"
+]
+
+
+class Control(Part):
+    """A control that drills are evidence for."""
+
+    id: str = Field(pattern=r"^[^\s:]+:\S+$", description="FRAMEWORK:CONTROL, such as SOC2:A1.3")
+    topic: str = ""
+    steps: list[StepKind] = Field([], description="only for a drill that ran a step of one of these kinds")
+
+    @property
+    def framework(self) -> str:
+        return self.id.partition(":")[0]
+
+
+class ControlMapping(Part):
+    """The file."""
+
+    confirmed_by: str | None = Field(None, description="the compliance owner who confirmed the mapping")
+    confirmed_on: date | None = None
+    origin: str = Field("", description="how the mapping was made")
+    system_security_plan: AnyUrl | None = Field(None, description="what the OSCAL assessment plan imports")
+    frameworks: dict[str, str] = Field(description="the prefix of a control's id, and the source that defines it")
+    controls: list[Control]
+
+    @property
+    def confirmation(self) -> str:
+        if self.confirmed_by:
+            return f"{self.confirmed_by} confirmed the mapping of drills to controls on {self.confirmed_on}."
+        return "The mapping of drills to controls is a proposal: a compliance owner has to confirm it."
+
+    def of(self, drill: DrillResult) -> list[Control]:
+        kinds = {step.kind for step in drill.steps.values() if step.started}
+        return [control for control in self.controls if not control.steps or kinds.intersection(control.steps)]
+
+
+def load(path: Path | None = None) -> ControlMapping:
+    """The mapping in a file, by default the bundled one. Raises `FileProblems`."""
+    return manifests.typed(path or BUNDLED, ControlMapping, further=_mistakes)
+
+
+def _mistakes(mapping: ControlMapping) -> Iterator[tuple[tuple[str | int, ...], str]]:
+    if bool(mapping.confirmed_by) != bool(mapping.confirmed_on):
+        field = "confirmed_by" if mapping.confirmed_by else "confirmed_on"
+        yield (field,), "a confirmation needs both confirmed_by and confirmed_on"
+    for index, control in enumerate(mapping.controls):
+        if control.framework not in mapping.frameworks:
+            yield ("controls", index, "id"), f"{control.id} has no source: add {control.framework} to frameworks"

@@ -1,0 +1,244 @@
+"""The report of a drill: two pages to sign, and the appendices that they refer to."""
+
+from __future__ import annotations
+
+import math
+from datetime import UTC
+from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.errors import UsageError
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.reports import controls, html, labels
+from pytest_k8sha.reports.merge import merge, recorded_result
+from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+    from datetime import datetime
+    from pathlib import Path
+
+    from pytest_k8sha.continuity.drill_record import DrillResult, Event, Objective, Step
+
+MILESTONES = ("fault", "alarm", "decision", "service back", "data complete")
+OBJECTIVE_ROWS, EVENT_ROWS, STEP_ROWS = 6, 10, 14
+"""So many rows fit on the two pages. The appendices have all of them."""
+
+_AXIS_START, _AXIS_END, _MARKER_WIDTH = 12, 668, 21
+_STATUS = {
+    "aborted": "The drill was aborted.",
+    "recovered": "The drill was killed, and taken back afterwards.",
+    "crashed": "The record has no end of the drill.",
+}
+_Row = TypeVar("_Row")
+
+
+def load(records: Sequence[Path]) -> DrillResult | None:
+    """The drill of the records; None when they have none. Raises `UsageError` when they hold more than one drill."""
+    without_drill = [path for path in records if not _has_drill(path)]
+    if len(without_drill) == len(records) or not (drills := drill_record.load(*records)):
+        return None
+    if len(drills) > 1 or any(path.stat().st_size for path in without_drill):
+        raise UsageError(
+            "the records hold a drill and other runs, and the report of a drill is about that drill alone",
+            value=", ".join(map(str, records)),
+            remedy="give the folder of one drill; --compare takes an earlier one",
+        )
+    return drills[0]
+
+
+def _has_drill(path: Path) -> bool:
+    try:
+        with path.open("rb") as file:
+            return any(b'"kind":"drill.' in line for line in file)
+    except OSError as error:
+        raise UsageError(f"the record cannot be read: {error.strerror}", value=str(path)) from error
+
+
+def render(
+    drill: DrillResult,
+    *,
+    earlier: DrillResult | None = None,
+    mapping: controls.ControlMapping | None = None,
+    notes: Iterable[str] = (),
+) -> str:
+    """The report as HTML. ``earlier`` is a drill to compare with; ``notes`` stand beside the attachments."""
+    return html.document(
+        "drill",
+        f"{drill.id} · record {drill.records[-1].head}",
+        drill=drill,
+        plan=drill.plan,
+        report=DrillReport(drill),
+        earlier=earlier,
+        mapping=mapping or controls.load(),
+        notes=list(notes),
+    )
+
+
+def write(drill: DrillResult, folder: Path) -> Path:
+    """Writes ``folder/index.html``. Raises `EnvironmentFailure`."""
+    return html.write(render(drill), folder)
+
+
+class DrillReport:
+    """What the templates show of a drill. Where rows do not fit on the two pages, those that passed go first."""
+
+    def __init__(self, drill: DrillResult) -> None:
+        self.drill = drill
+        self.model = merge(drill.records)
+        self.timeline = list(enumerate(drill.timeline, start=1))
+        firsts = {event.kind: number for number, event in reversed(self.timeline)}
+        lasts = {event.kind: number for number, event in self.timeline}
+        self.fault = next((event for _, event in self.timeline if event.kind == "fault"), None)
+        self.unrecorded = [kind for kind in MILESTONES if kind not in firsts]
+        self.milestones = _select(
+            self.timeline, EVENT_ROWS, lambda row: (row[0] not in firsts.values(), row[0] not in lasts.values())
+        )
+        self.objectives = _select(drill.objectives.values(), OBJECTIVE_ROWS, lambda row: _urgency(row.verdict))
+        self.steps = _select(
+            (step for step in drill.steps.values() if step.started or step.phase != "rollback"),
+            STEP_ROWS,
+            lambda step: (min(_urgency(step.verdict), 2), not self.late(step), step.phase != "steps"),
+        )
+        self.findings = sorted(drill.end.findings, key=lambda finding: -severity_rank(finding.severity))
+        checks = [recorded_result(data, drill.started.isoformat(), drill.id) for data in drill.checks]
+        self.checks = sorted(checks, key=lambda result: _urgency(result.verdict))
+        self.deviations = [
+            *(f"Not taken back: {leftover}" for leftover in drill.end.leftovers),
+            *(f"{self.clock(event.time)} · {event.text or event.kind}" for event in drill.deviations),
+        ]
+
+    @property
+    def headline(self) -> str:
+        verdict, objectives = str(self.drill.verdict).capitalize(), self.drill.objectives.values()
+        if not objectives or not self.drill.intact:
+            return verdict
+        met = sum(objective.verdict is Verdict.PASSED for objective in objectives)
+        link = ", with" if met == len(objectives) and self.drill.verdict is not Verdict.PASSED else ":"
+        return f"{verdict}{link} {met} of {labels.plural(len(objectives), 'objective')} met"
+
+    @cached_property
+    def warnings(self) -> list[str]:
+        drill = self.drill
+        sentences = [
+            (not drill.intact, "The record was changed after it was written: do not use this report as evidence."),
+            (drill.end.status in _STATUS, _STATUS.get(drill.end.status, "")),
+            (drill.resumed, "The drill was interrupted and resumed."),
+            (bool(drill.end.leftovers), "Not every change was taken back."),
+            (drill.plan.type == "tabletop", "This was a tabletop exercise."),
+            ("withheld" in drill.records[-1].lines[-1]["data"], "Names and addresses are withheld in this copy."),
+        ]
+        return [sentence for applies, sentence in sentences if applies]
+
+    @property
+    def clusters(self) -> str:
+        """Says of each cluster what it was, so that a rehearsal is not taken for a drill in production."""
+        descriptions = []
+        for name in dict.fromkeys([*self.drill.plan.clusters, *self.drill.clusters]):
+            facts = self.drill.clusters.get(name, {})
+            parts = [facts.get("provider"), facts.get("version"), facts.get("made") and "made for testing"]
+            parts.append(facts.get("provider") == "local" and "simulated nodes")
+            descriptions.append(f"{name} ({', '.join(str(part) for part in parts if part) or 'not described'})")
+        return "; ".join(descriptions)
+
+    @property
+    def markers(self) -> list[tuple[int, float, float]]:
+        """Of each milestone: its number, its position on the axis, and that of its label, which overlaps no other."""
+        markers, label_x = [], -math.inf
+        for index, (number, event) in enumerate(self.milestones, start=1):
+            rightmost = _AXIS_END - _MARKER_WIDTH * (len(self.milestones) - index)
+            label_x = min(max(self._x(event), label_x + _MARKER_WIDTH), rightmost)
+            markers.append((number, self._x(event), label_x))
+        return markers
+
+    @cached_property
+    def outages(self) -> list[tuple[float, float]]:
+        """The spans of the axis from a fault to the next ``service back``."""
+        spans, fault = [], None
+        for _, event in self.timeline:
+            if event.kind == "fault" and fault is None:
+                fault = event
+            elif event.kind == "service back" and fault is not None:
+                spans.append((self._x(fault), self._x(event)))
+                fault = None
+        return spans
+
+    def _x(self, event: Event) -> float:
+        first, last = self.timeline[0][1].time, self.timeline[-1][1].time
+        share = (event.time - first) / (last - first) if last > first else 0
+        return round(_AXIS_START + share * (_AXIS_END - _AXIS_START), 1)
+
+    def offset(self, time: datetime) -> str:
+        seconds = (time - (self.fault.time if self.fault else self.drill.started)).total_seconds()
+        return f"{'-' if seconds < 0 else '+'}{labels.seconds(abs(seconds))}" if seconds else "0"
+
+    @staticmethod
+    def clock(time: datetime) -> str:
+        return time.astimezone(UTC).strftime("%H:%M:%S")
+
+    @staticmethod
+    def late(step: Step) -> bool:
+        return step.target is not None and step.duration is not None and step.duration > step.target
+
+    @staticmethod
+    def label(objective: Objective) -> str:
+        return objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name.replace("_", " ")
+
+    @staticmethod
+    def target(objective: Objective) -> str:
+        relation = {"<=": "≤", ">=": "≥"}.get(objective.relation, objective.relation)
+        return f"{relation} {objective.limit:.10g} {objective.unit}"
+
+    @staticmethod
+    def measured(objective: Objective) -> str:
+        """The interval, rounded outwards, so that it still holds the true value."""
+        if objective.lo is None:
+            return "not measured"
+        return f"[{_bound(objective.lo, ROUND_FLOOR)}, {_bound(objective.hi, ROUND_CEILING)}] {objective.unit}"
+
+    @staticmethod
+    def gauge(objective: Objective) -> tuple[float, ...]:
+        """The positions of lo, hi and the limit on a bar of 220 units; empty without a measurement."""
+        if objective.lo is None:
+            return ()
+        values = (objective.lo, math.inf if objective.hi is None else objective.hi, objective.limit)
+        scale = max(filter(math.isfinite, values), default=0) or 1
+        return tuple(round(min(max(value / scale * 200, 1), 220), 1) for value in values)
+
+    @classmethod
+    def prose(cls, value: Any) -> str:
+        """A detail of a step without the punctuation of JSON."""
+        if isinstance(value, dict) and {"phase", "ended", "ok", "said"} <= value.keys():  # of an experiment
+            outcome = "" if value["ok"] else ", failed"
+            return f"{value['phase']} (until {value['ended']} s{outcome}): {value['said']}".removesuffix(": ")
+        if isinstance(value, dict):
+            texts = {key: cls.prose(item) for key, item in value.items()}
+            return ", ".join(
+                f"{key} ({text})" if isinstance(value[key], dict | list) else f"{key}: {text}"
+                for key, text in texts.items()
+                if text
+            )
+        if isinstance(value, list):
+            return ("\n" if value and isinstance(value[0], dict) else "; ").join(map(cls.prose, value))
+        if isinstance(value, bool):
+            return "yes" if value else "no"
+        return "" if value is None else str(round(value, 4) if isinstance(value, float) else value)
+
+
+def _urgency(verdict: Verdict) -> int:
+    return len(WORST_FIRST) if verdict is Verdict.PASSED else WORST_FIRST.index(verdict)
+
+
+def _select(rows: Iterable[_Row], limit: int, priority: Callable[[_Row], Any]) -> list[_Row]:
+    """The ``limit`` rows that sort first by ``priority``, in their original order."""
+    chosen = sorted(enumerate(rows), key=lambda pair: priority(pair[1]))[:limit]
+    return [row for _, row in sorted(chosen, key=lambda pair: pair[0])]
+
+
+def _bound(value: float | None, rounding: str) -> str:
+    if value is None or not math.isfinite(value):
+        return "unbounded"
+    thousandths = (Decimal(repr(value)) * 1000).to_integral_value(rounding)
+    return f"{(thousandths / 1000).normalize():f}"
