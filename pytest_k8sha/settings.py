@@ -16,6 +16,7 @@ ENVIRONMENT = {
     "K8SHA_CACHE": "where programs and what else can be made again are kept (default: the user's cache directory)",
     "K8SHA_STATE": "where runs, journals and kept fleets are (default: the user's state directory)",
     "K8SHA_CHROMIUM": "the Chromium or Chrome that prints PDFs (default: the first on PATH)",
+    "K8SHA_KEY_PASSPHRASE": "the passphrase of an encrypted key that signs evidence",
     "K8SHA_MIRROR": "base URL to download programs from, for sites without internet access; none: no download is tried",
     "K8SHA_NODE_IMAGE": "the node image of kind clusters that name none (default: kind's own)",
     "K8SHA_NOTIFY": "the receivers of notifications, separated by spaces: URLs, env:NAME, file:PATH",

@@ -3,10 +3,16 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from pytest_k8sha.cli import options
+from pytest_k8sha.cli.evidence import controls_option
+from pytest_k8sha.errors import UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.continuity.drill_record import DrillResult
 
 
 @click.command("report")
@@ -20,34 +26,82 @@ from pytest_k8sha.cli import options
     metavar="EARLIER",
     help="The record of an earlier run to compare with. Repeatable, for the shards of one run.",
 )
+@click.option("--pdf", "with_pdf", is_flag=True, help="Also write report.pdf: of a run, its summary. Needs Chromium.")
+@controls_option
 @options.exceptions
 @options.as_json
 @options.debug
 def report(
-    records: tuple[Path, ...], *, out: Path | None, earlier: tuple[Path, ...], exceptions: Path | None, as_json: bool
+    records: tuple[Path, ...],
+    *,
+    out: Path | None,
+    earlier: tuple[Path, ...],
+    exceptions: Path | None,
+    with_pdf: bool,
+    controls_file: Path | None,
+    as_json: bool,
 ) -> None:
     """Make index.html from RECORDs: files, or folders that hold a record.
 
     Records of several runs and shards are merged. Without -o, index.html is written beside the first record. The
-    exit code is 0 when the report was made, whatever the verdicts.
+    exit code is 0 when the report was made, whatever the verdicts. The record of a drill gives the drill's report.
     """
     from pytest_k8sha.cli import console
     from pytest_k8sha.reports import as_json as data
-    from pytest_k8sha.reports import load, make, summary
+    from pytest_k8sha.reports import drill, html, load, make, pdf, summary
+    from pytest_k8sha.reports.compare import compare
     from pytest_k8sha.reports.exceptions import apply
     from pytest_k8sha.safety.hash_chain import files
 
     now = list(dict.fromkeys(file for path in records for file in files(path)))
     before = list(dict.fromkeys(file for path in earlier for file in files(path)))
+    if with_pdf:
+        pdf.browser()
+    if result := drill.load(now):
+        if exceptions:
+            raise UsageError("--exceptions does not apply to a drill, whose verdict is the recorded one")
+        _drill_report(result, before, out or now[0].parent, controls_file, with_pdf=with_pdf, as_json=as_json)
+        return
+    if controls_file:
+        raise UsageError("--controls applies to the report of a drill, and the records hold none")
     rules = options.read_exceptions(exceptions)
     model, old = load(now), load(before) if before else None
     accepted = apply(model, rules[1], str(rules[0])) if rules else None
     page = make(now, out or now[0].parent, model=model, earlier=before, exceptions=accepted)
+    printed = {}
+    if with_pdf:
+        short = html.render_summary(model, compare(model, old) if old else None)
+        printed["pdf"] = str(pdf.write(short, page.with_name("report.pdf")).resolve())
     if as_json:
-        console.dump({"page": str(page.resolve()), **data(model, old, accepted)})
+        console.dump({"page": str(page.resolve()), **printed, **data(model, old, accepted)})
         return
     for line in summary.lines(model, earlier=old):
         console.say(line)
     for line in summary.accepted(accepted) if accepted else []:
         console.say(line)
-    console.say(f"report: {page.resolve()}")
+    for path in (page.resolve(), *printed.values()):
+        console.say(f"report: {path}")
+
+
+def _drill_report(
+    result: DrillResult, before: list[Path], out: Path, controls_file: Path | None, *, with_pdf: bool, as_json: bool
+) -> None:
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.reports import controls, drill, html, pdf
+
+    earlier = drill.load(before)
+    if before and earlier is None:
+        raise UsageError("--compare names a record without a drill", value=str(before[0]))
+    page = drill.render(result, earlier=earlier, mapping=controls.load(controls_file))
+    paths = {"page": html.write(page, out).resolve()}
+    if with_pdf:
+        paths["pdf"] = pdf.write(page, out / "report.pdf").resolve()
+    if as_json:
+        objectives = [objective.model_dump(mode="json") for objective in result.objectives.values()]
+        outcome = result.end.model_dump(mode="json") | {"verdict": result.verdict, "objectives": objectives}
+        console.dump({**paths, "drill": result.id, "name": result.plan.name, "intact": result.intact, **outcome})
+        return
+    content = drill.DrillReport(result)
+    console.say(" ".join([f"Drill {result.plan.name}. {content.headline}.", *content.warnings]))
+    for path in paths.values():
+        console.say(f"report: {path}")

@@ -24,6 +24,7 @@ KINDS = {
     "incidents": "incidents with their timelines",
     "exceptions": "accepted findings (`--exceptions`)",
     "mutant": "a mutant: a broken set-up that a check must fail on",
+    "controls": "the mapping of drills to the controls of compliance frameworks",
     "local": "the options of a cluster of the provider local",
     "context": "the options of a cluster of the provider context",
 }
@@ -47,6 +48,7 @@ def of(kind: str) -> dict[str, Any]:
         "tenants": _tenants,
         "prices": _prices,
         "exceptions": _exceptions,
+        "controls": _controls,
         "mutant": _mutant,
         "experiment": _experiment,
         "restore": _restore,
@@ -99,6 +101,12 @@ def _models(definitions: dict[str, Any]) -> None:
     order["properties"]["model"]["enum"] = models.names
     order.pop("additionalProperties", None)
     order["unevaluatedProperties"] = False
+
+
+def _controls() -> dict[str, Any]:
+    from pytest_k8sha.reports.controls import ControlMapping
+
+    return ControlMapping.model_json_schema()
 
 
 def _tenant() -> dict[str, Any]:

@@ -1,43 +1,96 @@
-"""``k8sha verify``: checks the hash chain of a record."""
+"""``k8sha verify``: checks the hash chain of a record, or a signed evidence pack."""
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
 import click
 
 from pytest_k8sha.cli import options
+from pytest_k8sha.errors import UsageError
+
+PROBLEMS = 30
+"""So many are printed; ``--json`` has all."""
+_PATH = click.Path(path_type=Path)
 
 
 @click.command("verify")
-@click.argument("record", type=click.Path(path_type=Path), metavar="RECORD")
+@click.argument("record", type=_PATH, metavar="RECORD|PACK")
 @click.option("--head", metavar="HEX", help="The head of the chain that the report gave at the end of the run.")
 @click.option("--length", type=click.IntRange(min=0), metavar="N", help="The number of lines that the report gave.")
+@click.option("--key", type=_PATH, metavar="FILE", help="For a pack: the public key, as the signer gave it to you.")
+@click.option("--tsa-ca", type=_PATH, metavar="FILE", help="For a pack: the time stamp authority's root certificate.")
+@click.option("--original", type=_PATH, metavar="FOLDER", help="For a pack: check that it was made from this run.")
+@click.option("--withhold-text", "texts", multiple=True, metavar="TEXT", help="With --original: as when it was packed.")
 @options.as_json
 @options.debug
-def verify(record: Path, *, head: str | None, length: int | None, as_json: bool) -> None:
-    """Check that RECORD is complete and unchanged.
+def verify(
+    record: Path,
+    *,
+    head: str | None,
+    length: int | None,
+    key: Path | None,
+    tsa_ca: Path | None,
+    original: Path | None,
+    texts: tuple[str, ...],
+    as_json: bool,
+) -> None:
+    """Check that a RECORD or an evidence PACK is complete and unchanged.
 
-    The hash chain shows lines that were edited, removed or moved. Only a head that was kept elsewhere shows that the
-    record was not replaced as a whole. The exit code is 0 when the record is complete and matches --head and --length,
-    else 1.
+    The hash chain shows lines that were edited, removed or moved. Only a head that was kept elsewhere, or the signature
+    of a pack, shows that the record was not replaced as a whole. The exit code is 0 when everything verifies, whatever
+    the verdicts in it are, else 1.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.safety import hash_chain
+    from pytest_k8sha.cli.evidence import require_extra
+    from pytest_k8sha.evidence import archive
 
-    verification = hash_chain.verify(record, head, length)
-    problems = [str(problem) for problem in verification.problems]
-    if verification.crashed:
-        problems.append("a run in it has no end: it crashed or still goes on, or lines were cut off")
-    if as_json:
-        console.dump(
-            {"whole": not problems, "head": verification.head, "length": verification.length, "problems": problems}
+    if archive.is_pack(record):
+        require_extra()
+        from pytest_k8sha.evidence import verification
+
+        pack = verification.verify(
+            record, key, tsa_ca=tsa_ca, head=head, length=length, original=original, withheld_texts=texts
         )
+        outcome = {"whole": not pack.problems, **asdict(pack)}
+        title = f"{'not verified' if pack.problems else 'verified'}: {record}"
+    elif key or tsa_ca or original or texts:
+        remedy = "give the archive from `k8sha evidence pack`, or the folder that it unpacks to"
+        raise UsageError("the options are for a signed pack, and this is none", value=str(record), remedy=remedy)
     else:
-        console.say(f"{'not whole' if problems else 'whole'}: {verification.length} lines, head {verification.head}")
-        for problem in problems:
-            console.say(f"  {problem}")
-        if head is None:
-            console.say("without --head a record that was replaced as a whole is not recognised")
+        outcome = _verify_record(record, head, length)
+        title = f"{'whole' if outcome['whole'] else 'not whole'}: {outcome['length']} lines, head {outcome['head']}"
+    problems = outcome["problems"]
+    if as_json:
+        console.dump(outcome)
+    else:
+        rest = [f"and {len(problems) - PROBLEMS:,} more, which --json lists"] if problems[PROBLEMS:] else []
+        for line in [title, *(f"  {problem}" for problem in problems[:PROBLEMS] + rest), *outcome["notes"]]:
+            console.say(line if line.isprintable() else repr(line)[1:-1])  # a changed file must not write the verdict
     if problems:
         click.get_current_context().exit(1)
+
+
+def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str, Any]:
+    from pytest_k8sha.safety import hash_chain
+
+    paths = hash_chain.files(path) if path.is_dir() else [path]
+    if len(paths) > 1:
+        raise UsageError("the folder holds several records; name one", allowed=map(str, paths))
+    verification = hash_chain.verify(paths[0], head, length)
+    problems, notes = [str(problem) for problem in verification.problems], []
+    if verification.continued:
+        notes.append("a drill in it was killed; a later run resumed it or took it back")
+    elif verification.crashed:
+        problems.append("a run in it has no end: it crashed or still goes on, or lines were cut off")
+    if verification.ok and (verification.drill_version or verification.unknown_kinds):
+        from pytest_k8sha.evidence.sources import newer_format
+
+        if reason := newer_format(verification):
+            notes.append(f"{reason}; the chain was checked, but reading its results needs an upgrade")
+    if head is None:
+        notes.append("without --head a record that was replaced as a whole is not recognised")
+    anchor = {"head": verification.head, "length": verification.length}
+    return {"whole": not problems, **anchor, "problems": problems, "notes": notes}

@@ -13,7 +13,7 @@ LAYERS = [
     ["cli", "plugin"],
     ["drills"],
     ["nightly"],
-    ["reports"],
+    ["evidence", "reports"],
     ["suites"],
     ["lint", "failover", "federation", "backup", "continuity", "chaos", "probes", "tenancy", "workloads"],
     ["checks", "fleet", "kubectl", "providers"],

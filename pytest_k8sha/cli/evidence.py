@@ -1,0 +1,113 @@
+"""``k8sha evidence``: signed evidence of a drill or a run."""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+from pathlib import Path
+
+import click
+
+from pytest_k8sha.cli import options
+from pytest_k8sha.errors import EnvironmentFailure, ProgramUnavailable
+
+controls_option = click.option(
+    "--controls",
+    "controls_file",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Your mapping of drills to controls; `k8sha evidence controls` prints the default.",
+)
+
+
+def require_extra() -> None:
+    """Raises `EnvironmentFailure` unless the libraries for signatures and time stamps are installed."""
+    if missing := [
+        name for name in ("in_toto_attestation", "securesystemslib", "rfc3161_client") if not find_spec(name)
+    ]:
+        raise EnvironmentFailure(
+            f"evidence packs need {', '.join(missing)}", remedy="pip install 'pytest-k8sha[evidence]'"
+        )
+
+
+@click.group("evidence")
+def evidence() -> None:
+    """Make signed evidence for an auditor. `k8sha verify` checks it."""
+
+
+@evidence.command("pack")
+@click.argument("source", type=click.Path(path_type=Path), metavar="FOLDER")
+@click.option(
+    "--key",
+    required=True,
+    type=click.Path(path_type=Path, readable=False),
+    metavar="FILE",
+    help="The private key that signs, as from `openssl genpkey -algorithm ed25519 -out FILE`.",
+)
+@click.option(
+    "-o",
+    "--out",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="The archive. Default: evidence.tar.gz or evidence-withheld.tar.gz beside the record.",
+)
+@click.option("--tsa", metavar="URL", help="An RFC 3161 authority that time-stamps the signature.")
+@click.option("--withhold", is_flag=True, help="Replace names of people and addresses by pseudonyms.")
+@click.option(
+    "--withhold-text", "texts", multiple=True, metavar="TEXT", help="As --withhold, and TEXT too. Repeatable."
+)
+@click.option("--no-pdf", is_flag=True, help="Pack the report as HTML only; needs no Chromium.")
+@controls_option
+@options.as_json
+@options.debug
+def pack(
+    source: Path,
+    *,
+    key: Path,
+    out: Path | None,
+    tsa: str | None,
+    withhold: bool,
+    texts: tuple[str, ...],
+    no_pdf: bool,
+    controls_file: Path | None,
+    as_json: bool,
+) -> None:
+    """Pack and sign the record in FOLDER, with its attachments, its report and OSCAL documents.
+
+    The exit code is 0 when the pack was written, whatever the verdict.
+    """
+    require_extra()
+    from pytest_k8sha.cli import console
+    from pytest_k8sha.evidence.pack import make
+    from pytest_k8sha.evidence.signing import SigningKey
+    from pytest_k8sha.reports import controls
+
+    signer, mapping = SigningKey(key), controls.load(controls_file)
+    withheld = texts if withhold or texts else None
+    name = "evidence.tar.gz" if withheld is None else "evidence-withheld.tar.gz"
+    out = out or (source if source.is_dir() else source.parent) / name
+    try:
+        packed = make(source, out, signer, mapping=mapping, withhold=withheld, with_pdf=not no_pdf, tsa=tsa)
+    except ProgramUnavailable as error:
+        remedy = "install Chromium, set K8SHA_CHROMIUM to its path, or pass --no-pdf"
+        raise ProgramUnavailable(error.problem, value=error.value, remedy=remedy) from error
+    predicate, fingerprint = packed.predicate, signer.public.fingerprint
+    if as_json:
+        console.dump({"pack": str(out.resolve()), "key": fingerprint, "files": packed.files, "predicate": predicate})
+        return
+    console.say(predicate["summary"])
+    for attachment, reason in predicate["omitted"].items():
+        console.say(f"left out: {attachment}: {reason}")
+    if withheld is not None:
+        counts = ", ".join(f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items())) or "nothing"
+        console.say(f"withheld ({counts}); read the pack before it leaves: free text can hold other names")
+    console.say(f"pack: {out.resolve()} ({len(packed.files)} files{', time-stamped' if tsa else ''})")
+    console.say(f"key: {fingerprint}")
+    console.say("Give the auditor the public key or this fingerprint apart from the pack.")
+
+
+@evidence.command("controls")
+def print_controls() -> None:
+    """Print the mapping of drills to controls, for a compliance owner to confirm."""
+    from pytest_k8sha.reports import controls
+
+    click.echo(controls.BUNDLED.read_text("utf-8"), nl=False)
