@@ -115,9 +115,12 @@ def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:
         return False
     if drill.services and run.plan.service and run.plan.service not in drill.services:
         return False
-    return drill.drill_name == run.plan.name or bool(
-        plain_text(drill.name) == plain_text(run.plan.scheduled or run.plan.name)
-    )
+    return drill.drill_name == run.plan.name or _slug(drill.name) == _slug(run.plan.scheduled or run.plan.name)
+
+
+def _slug(name: str) -> str:
+    """``Lost zone`` is ``lost-zone``."""
+    return re.sub(r"[\s_-]+", "-", plain_text(name))
 
 
 def _in_time(planned: date, day: date) -> bool:

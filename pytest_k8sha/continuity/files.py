@@ -22,6 +22,9 @@ Content = TypeVar("Content")
 
 KEYS = (*bia.KEYS, *schedule.KEYS, *improvements.KEYS, *incidents.KEYS)
 
+_FOREIGN = frozenset({"site-packages", "node_modules", "k8sha-out"})
+"""Folders without files of the team: a virtual environment has the examples of this package."""
+
 _KEY = re.compile(rf"^\s*({'|'.join(KEYS)}):".encode(), re.MULTILINE)
 
 
@@ -92,6 +95,8 @@ def load(paths: Iterable[Path]) -> Files:
     for path in paths:
         recognised = False
         for file in manifests.files_of([path], problems):
+            if not _FOREIGN.isdisjoint(file.relative_to(path).parts):
+                continue
             if file.resolve() in loaded:  # named, and in a folder that is named
                 recognised = True
                 continue

@@ -127,7 +127,7 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
     return Proof(method, day, sorted({record.head for _, record in cited}))
 
 
-def _made(record: RecordFile, cluster: str) -> set[object]:
+def _provisioned(record: RecordFile, cluster: str) -> set[object]:
     facts = [line["data"] for line in record.lines if line["kind"] == "cluster"]
     return {data.get("made") for data in facts if data.get("name") == cluster and data.get("uid")}
 
@@ -135,9 +135,9 @@ def _made(record: RecordFile, cluster: str) -> set[object]:
 def _results(history: History, check: str, cluster: str) -> Iterator[tuple[Line, RecordFile]]:
     """A check across clusters counts for each cluster of its run. Where a name is that of an existing cluster, one
     that k8sha made under the same name does not count."""
-    existing = any(False in _made(record, cluster) for record in history.records)
+    existing = any(False in _provisioned(record, cluster) for record in history.records)
     for record in history.records:
-        if existing and True in _made(record, cluster):
+        if existing and True in _provisioned(record, cluster):
             continue
         fleet: list[str] = []
         for line in record.lines:

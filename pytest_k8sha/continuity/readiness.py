@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import shlex
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cached_property
-from typing import TYPE_CHECKING
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any
 
+import yaml
+
+from pytest_k8sha import _yaml
 from pytest_k8sha.continuity.history import against, carried_out, cluster_uids
 from pytest_k8sha.model import Verdict
+from pytest_k8sha.safety.redact import Redactor
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
     from datetime import date
 
     from pytest_k8sha.continuity.bia import Bia, Service
@@ -93,6 +100,28 @@ def of(files: Files, runs: Sequence[DrillResult], today: date) -> list[Readiness
     for entry in entries:
         visit(entry)
     return list(ordered.values())
+
+
+def commands(run: DrillResult) -> dict[str, str]:
+    """The command of each step by its name, from the run's copy of its drill file, if that is unchanged. A name that
+    several commands share is left out."""
+    with suppress(OSError, ValueError, yaml.YAMLError):
+        source = (run.records[-1].path.parent / "drill.yaml").read_bytes()
+        if sha256(source).hexdigest() in {attachment.sha256 for attachment in run.end.attachments}:
+            pairs = set(_commands(_yaml.load(source.decode())))
+            names = [name for name, _ in pairs]
+            return {name: command for name, command in pairs if names.count(name) == 1}
+    return {}
+
+
+def _commands(node: Any) -> Iterator[tuple[str, str]]:
+    if isinstance(node, dict):
+        if command := node.get("command"):
+            argv = list(map(str, command)) if isinstance(command, list) else shlex.split(str(command))
+            yield str(node.get("name")), shlex.join(Redactor().redact(argv))
+        for key in ("steps", "during", "parallel"):
+            for step in node.get(key) or ():
+                yield from _commands(step)
 
 
 def recovery_steps(run: DrillResult) -> list[Step]:

@@ -62,12 +62,15 @@ class Binder:
     def headline(self) -> str:
         """Whether the objectives were met, and how much is left to fix."""
         counts = Counter(entry.verdict for entry in self.services)
-        rest = {Verdict.FAILED: "failed", Verdict.INCONCLUSIVE: "partly shown", Verdict.NOT_EVALUATED: "not measured"}
+        rest = {Verdict.FAILED: "failed", Verdict.INCONCLUSIVE: "inconclusive", Verdict.NOT_EVALUATED: "not measured"}
         parts = [
             f"{counts[Verdict.PASSED]} of {labels.plural(len(self.services), 'service')} met RTO and RPO in drills"
         ]
         parts += [f"{counts[verdict]} {label}" for verdict, label in rest.items() if counts[verdict]]
-        unfinished = [entry for entry in self.improvements if not entry.finished]
+        measured = [(entry.worst("rto")[0], entry.worst("rpo")[0]) for entry in self.services]
+        if rto_only := measured.count((Verdict.PASSED, Verdict.NOT_EVALUATED)):
+            parts[-1] += f"; {rto_only} met the RTO, and no drill measured the RPO"
+        unfinished = self.open_improvements()
         overdue = sum(entry.overdue(self.today) for entry in unfinished)
         services = ", ".join(parts) if self.services else "No BIA file was read"
         return f"{services}. {labels.plural(len(unfinished), 'open improvement')}, {overdue} overdue."
@@ -132,6 +135,7 @@ class Binder:
             measured=_measured,
             mean_time=_mean_time,
             outcome=outcome,
+            commands=readiness.commands,
             clusters=_clusters,
             recovery_steps=readiness.recovery_steps,
             redacted=lambda data: redactor.redact(plain(data)),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from datetime import date, datetime
+from hashlib import sha256
 from html import escape
 from pathlib import Path
 from typing import Any
@@ -153,6 +154,26 @@ def test_the_pages_have_measurements_steps_and_incidents() -> None:
     assert "No drill has rehearsed" in Path("bcp/runbook-月度报表.html").read_text()
     assert "**not proved**" in page
     assert "| P3 | 1 | 3 min" in page
+
+
+def test_a_runbook_has_the_commands_that_the_drill_ran() -> None:
+    """Without their secrets, and not from a copy that was changed."""
+    folder = drill("2026-02-10").parent
+    (run,) = history.load([folder], date(2026, 3, 1)).drills
+    source = b"steps: [{name: Fault, during: [{name: Restore, command: restore --password hunter22}]}]"
+    (folder / "drill.yaml").write_bytes(source)
+    assert readiness.commands(run) == {}
+    attachment = run.end.attachments[0].model_copy(update={"sha256": sha256(source).hexdigest()})
+    run.end = run.end.model_copy(update={"attachments": (attachment,)})
+    assert readiness.commands(run) == {"Restore": "restore --password '[redacted]'"}
+
+
+def test_the_examples_in_a_virtual_environment_are_not_read() -> None:
+    """A name matches whatever its case and separators."""
+    shutil.copytree(EXAMPLES, ".venv/lib/site-packages/examples")
+    edit("schedule.yaml", FAILOVER, "Lost Quorum")
+    drill("2026-02-10", scheduled="")
+    assert statuses() == [("done", "passed"), ("planned", None)]
 
 
 def test_users_text_stays_text() -> None:
