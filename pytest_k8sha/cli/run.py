@@ -175,7 +175,7 @@ def run(
         *_pytest(folder, chosen),
         *[f"--k8sha-cluster={text}" for text in cluster],
         *([] if cluster else [f"--k8sha-fleet={fleet or options.demo_fleet()}"]),
-        *[f"--k8sha-namespace={name}" for name in _split(namespace)],
+        *[f"--k8sha-namespace={name}" for name in options.split(namespace)],
         *([f"--k8sha-impact={impact}"] if impact else []),
         f"--k8sha-out={folder}",
         *[f"--k8sha-compare={file}" for file in earlier],
