@@ -15,7 +15,7 @@ from pytest_k8sha.chaos.spec import RULES
 from pytest_k8sha.errors import UsageError
 from pytest_k8sha.kube.selectors import selects
 from pytest_k8sha.workloads.budgets import bound, desired_healthy
-from pytest_k8sha.workloads.model import is_ready, is_serving, is_terminated
+from pytest_k8sha.workloads.model import is_serving, is_terminated
 from pytest_k8sha.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
@@ -180,7 +180,7 @@ def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[s
         lost = pod["metadata"].get("uid", "") in lost_uids
         if lost:
             owners[owner] = f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
-        if is_ready(pod):
+        if is_serving(pod):
             ready[owner] += 1
             left[owner] += not lost
     for budget in budgets:
@@ -189,7 +189,7 @@ def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[s
         matched = [p for p in by_space.get(space, []) if selects(selector, p["metadata"].get("labels") or {})]
         if not any(p["metadata"].get("uid", "") in lost_uids for p in matched):
             continue
-        stay = sum(is_ready(p) and p["metadata"].get("uid", "") not in lost_uids for p in matched)
+        stay = sum(is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in matched)
         # The controller's own count knows workloads whose pods are not all there.
         expected = (budget.get("status") or {}).get("expectedPods") or len(matched)
         need = desired_healthy(budget, expected)
@@ -202,7 +202,7 @@ def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[s
         if ready[owner] and not left[owner]:
             risks["outage"].append(f"none of {ready[owner]} ready pods of {owner or f'pod {name}'} would stay")
     members = [p for p in pods if (p["metadata"].get("labels") or {}).items() >= ETCD.items()]
-    stay = sum(is_ready(p) and p["metadata"].get("uid", "") not in lost_uids for p in members)
+    stay = sum(is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in members)
     if stay < quorum(len(members)) and any(p["metadata"].get("uid", "") in lost_uids for p in members):
         risks["quorum"].append(_no_quorum(stay, len(members)))
     touched = {p["metadata"].get("namespace", "") for p in pods if p["metadata"].get("uid", "") in lost_uids}

@@ -140,6 +140,8 @@ def quotas(applied: ManifestSet) -> Iterator[RuleResult]:
     for manifest in applied.of_kind("ResourceQuota"):
         by_namespace.setdefault(manifest.namespace, []).append(resource_limits.quota_of(manifest.data))
     for namespace, written in by_namespace.items():
+        if all(quota.classes and all(name.startswith("system-") for name in quota.classes) for quota in written):
+            continue  # an add-on's permit for critical pods, which some clusters demand; the namespace is no tenant's
         results = resource_limits.bounded(namespace, written)
         open_ = {result.subject.partition(": ")[2]: result.seen for result in results if not result.ok}
         reasons = {reason: [name for name in open_ if open_[name] == reason] for reason in open_.values()}

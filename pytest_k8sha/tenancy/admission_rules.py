@@ -9,7 +9,7 @@ from pytest_k8sha.errors import NotEvaluated
 from pytest_k8sha.kube.selectors import selects, text
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
     from pytest_k8sha.fleet.cluster import Cluster
 
@@ -38,6 +38,9 @@ class AdmissionRule:
     failure_policy: str
     actions: tuple[str, ...] = ("Deny",)
     elsewhere: str = ""
+    narrowed: tuple[Mapping[str, Any], ...] = ()
+    """The rules of a binding; where it has some, a request must match one of them too."""
+    excluded: tuple[Mapping[str, Any], ...] = ()
 
     @property
     def denies(self) -> bool:
@@ -45,13 +48,18 @@ class AdmissionRule:
 
     def operations(self, group: str, resource: str) -> set[str]:
         """The operations on a resource that it is asked about."""
-        return {
-            operation
-            for rule in self.rules
-            if {group, "*"} & {*(rule.get("apiGroups") or ())}
-            and {resource, "*", "*/*"} & {*(rule.get("resources") or ())}
-            for operation in rule.get("operations") or ()
-        }
+        operations = _operations(self.rules, group, resource)
+        if self.narrowed:
+            operations &= _operations(self.narrowed, group, resource)
+        return operations - _operations(self.excluded, group, resource)
+
+    @property
+    def is_webhook(self) -> bool:
+        return "clientConfig" in self.obj
+
+    @property
+    def judges_workloads(self) -> bool:
+        return any("CREATE" in self.operations(*resource) for resource in (*WORKLOADS, ("", "pods")))
 
     def only_new(self) -> list[str]:
         """The kinds of workloads that it judges when they are created, and not when they are changed."""
@@ -61,7 +69,7 @@ class AdmissionRule:
         return [
             resource
             for group, resource in resources
-            if (operations := self.operations(group, resource)) & {"CREATE", "*"} and not operations & {"UPDATE", "*"}
+            if self.operations(group, resource) & {"CREATE", "UPDATE"} == {"CREATE"}
         ]
 
     def lets_through(self, group: str, resource: str, operation: str) -> tuple[str, str] | None:
@@ -71,16 +79,37 @@ class AdmissionRule:
             return None
         if self.elsewhere:
             return self.elsewhere, "let the selector match every namespace of a tenant"
-        if not operations & {operation, "*"}:
+        if operation not in operations:
             return f"it is asked about {', '.join(sorted(operations))} alone", "match the operations CREATE and UPDATE"
         if not self.denies:
             return f"its binding has validationActions {', '.join(self.actions)}", "set validationActions: [Deny]"
+        if self.is_webhook:
+            or_failed = ", or failed under failurePolicy Ignore" if self.failure_policy == "Ignore" else ""
+            remedy = (
+                f"if it is the policy engine, give it a rule for {resource} that covers this case and is enforced "
+                "(Kyverno: failureAction Enforce; Gatekeeper: enforcementAction deny)"
+            )
+            return f"it matches {operation} of {resource}, and did not refuse{or_failed}", remedy
         if self.failure_policy == "Ignore":
             return (
                 "failurePolicy Ignore admits what it fails on, such as an expression about a field that is absent",
                 "set failurePolicy: Fail, and test for optional fields by has()",
             )
         return None
+
+
+def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -> set[str]:
+    """The operations that the rules match for all objects of a namespaced resource, whatever their names."""
+    operations = {
+        operation
+        for rule in rules
+        if {group, "*"} & {*(rule.get("apiGroups") or ())}
+        and {resource, f"{resource}/*", "*", "*/*"} & {*(rule.get("resources") or ())}
+        and rule.get("scope") != "Cluster"
+        and not rule.get("resourceNames")
+        for operation in rule.get("operations") or ()
+    }
+    return {"CREATE", "UPDATE", "DELETE", "CONNECT"} if "*" in operations else operations
 
 
 def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
@@ -110,7 +139,9 @@ def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
         actions = tuple(binding["spec"].get("validationActions") or ())
         parts = tuple(constraints.get("resourceRules") or ())
         fails = spec.get("failurePolicy", "Fail")
-        rules.append(AdmissionRule(f"policy {name}", policy_object, parts, fails, actions, where))
+        narrowed = tuple(within.get("resourceRules") or ())
+        excluded = tuple(rule for part in (constraints, within) for rule in part.get("excludeResourceRules") or ())
+        rules.append(AdmissionRule(f"policy {name}", policy_object, parts, fails, actions, where, narrowed, excluded))
     return rules
 
 

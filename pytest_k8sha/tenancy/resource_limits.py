@@ -74,9 +74,12 @@ def quota_of(item: Mapping[str, Any]) -> Quota:
     spec, status = item.get("spec") or {}, item.get("status") or {}
     expressions = (spec.get("scopeSelector") or {}).get("matchExpressions") or []
     class_expressions = [e for e in expressions if e.get("scopeName") == "PriorityClass" and e.get("operator") == "In"]
+    hard: dict[str, Fraction] = {}
+    for name, amount in (spec.get("hard") or {}).items():  # a quota may have both names of a resource
+        _narrow(hard, {ALIASES.get(name, name): amount}, min)
     return Quota(
         item["metadata"]["name"],
-        {ALIASES.get(k, k): parse(v) for k, v in (spec.get("hard") or {}).items()},
+        hard,
         {ALIASES.get(k, k): parse(v) for k, v in (status.get("used") or {}).items()},
         scoped=bool(spec.get("scopes") or expressions),
         classes=frozenset(value for e in class_expressions for value in e.get("values") or ()),
@@ -87,11 +90,13 @@ def quota_of(item: Mapping[str, Any]) -> Quota:
 def bounded(namespace: str, quotas: Sequence[Quota]) -> Iterator[RuleResult]:
     """A namespace has a quota for every resource that a tenant can use up, or several that together count every pod."""
     for resource in BOUNDED:
-        names = {resource, f"count/{resource}"}  # the second is the form for any kind of object
+        # The API server accepts any name after count/, and counts only kinds of objects.
+        names = {resource} if "." in resource else {resource, f"count/{resource}"}
         bounding = [q for q in quotas if names & q.hard.keys()]
         open_ = unbounded(bounding, resource)
         by = f"by quota {', '.join(q.name for q in bounding)}"
-        partly = f"bounded in a scope only, {by}: not for {open_[0]}" if open_ else ""
+        of_pods = open_ and resource not in {"persistentvolumeclaims", "requests.storage"}
+        partly = f"bounded in a scope only, {by}: not for {open_[0] if of_pods else 'every claim'}" if open_ else ""
         yield RuleResult(
             f"{namespace}: {resource}",
             ok=bool(bounding) and not open_,
@@ -109,7 +114,9 @@ def left(quotas: Iterable[Quota], *resources: str) -> Fraction | None:
 
 def unbounded(quotas: Iterable[Quota], resource: str) -> list[PodTraits]:
     """The pods whose use of a resource none of these quotas counts, which all name it. Pods of class BestEffort ask for
-    neither CPU nor memory. What pods do not use has no quotas with scopes of pods."""
+    neither CPU nor memory. A quota with scopes of pods counts no claims."""
+    if resource == "persistentvolumeclaims":
+        quotas = [quota for quota in quotas if not quota.scopes]
     return uncounted([quota.scopes for quota in quotas], best_effort=resource == "pods")
 
 

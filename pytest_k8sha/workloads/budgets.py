@@ -174,7 +174,7 @@ def rollout(inventory: Inventory) -> Iterator[RuleResult]:
         unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
         if not unavailable and not scaled(rolling.get("maxSurge", "25%"), replicas, up=True):
             unavailable = min(replicas, 1)  # else no update could begin (``ResolveFenceposts``)
-        stay = max([1, *(desired_healthy(b, replicas) for b in inventory.budgets_of(workload))])
+        stay = max([1, *(_share(inventory, b, replicas) for b in inventory.budgets_of(workload))])
         yield RuleResult(
             str(workload),
             ok=unavailable == 0 or replicas - unavailable >= stay,
@@ -186,10 +186,17 @@ def rollout(inventory: Inventory) -> Iterator[RuleResult]:
         )
 
 
+def _share(inventory: Inventory, budget: Object, replicas: int) -> int:
+    """The pods of one workload that must stay while the budget's other workloads have all of theirs."""
+    expected = sum(map(inventory.wanted, inventory.selected_by(budget)))
+    return desired_healthy(budget, expected) - (expected - replicas)
+
+
 def _stateful_rollout(workload: Workload, rule: str) -> RuleResult:
     strategy = workload.spec.get("updateStrategy") or {}
     max_unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", 1)
-    unavailable = scaled(max_unavailable, workload.replicas, up=True)
+    # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).
+    unavailable = min(workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False)))
     if strategy.get("type") == "OnDelete":
         return RuleResult(
             str(workload), None, "updateStrategy OnDelete: pods are updated only when an operator deletes them"

@@ -51,8 +51,12 @@ def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
 
 def _backend_problem(service: Object | None, backend: Object) -> str:
     name, port = backend["name"], backend.get("port") or {}
+    if port.get("name") == "use-annotation":  # an action of the AWS Load Balancer Controller, such as a redirect
+        return ""
     if service is None:
         return f"its backend Service {name} does not exist, so requests are answered with 503"
+    if service["spec"].get("type") == "ExternalName" and port.get("number"):
+        return ""  # the port is the external host's
     expected = port.get("name") or port.get("number")
     actual = [{p.get("name"), p.get("port")} for p in service["spec"].get("ports") or []]
     if expected is None or any(expected in names for names in actual):

@@ -16,10 +16,17 @@ if TYPE_CHECKING:
 
 PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
 _HANDLERS = ("httpGet", "tcpSocket", "exec", "grpc")
-_SLEEP = re.compile(r"\bsleep\s+(\d+(?:\.\d+)?)(s|m)?\b")
-DRAINS = {"/wait-shutdown": "ingress-nginx"}
-"""Commands that end a server gracefully and return when it has ended, by the program that brings them (ingress-nginx,
-cmd/waitshutdown/main.go)."""
+_SLEEP = re.compile(r"(?:\bsleep\s+|\bkong quit --wait[= ])(\d+(?:\.\d+)?)(s|m)?\b")
+DRAINS = {"/wait-shutdown": "ingress-nginx", "nats-server -sl=ldm=": "NATS"}
+"""The beginnings of commands that end a server gracefully, by the program that brings them (ingress-nginx,
+cmd/waitshutdown/main.go; nats-server, server/signal.go)."""
+_DELAY = re.compile(
+    r"--(?:shutdown-delay(?:-duration)?|\S+\.requestAcceptGraceTimeout)[= ](\d+)(s|m)?(?!\S)", re.IGNORECASE
+)
+"""Flags by which a program goes on serving after SIGTERM: of Gatekeeper, of Kubernetes' API servers, of Traefik."""
+_GATEKEEPER = re.compile(r"/gatekeeper:v3\.(\d+)")
+GATEKEEPER_DELAY, GATEKEEPER_DELAY_SINCE = 10, 23
+"""The default of Gatekeeper's ``--shutdown-delay`` in seconds (main.go), and the minor version in which it was read."""
 TIME_TO_START = 30
 """Seconds in which a container may start although its liveness probe fails; the defaults of the probe allow as many."""
 DEFAULT_GRACE = 30
@@ -43,7 +50,7 @@ def probes(inventory: Inventory) -> Iterator[RuleResult]:
         for container in serving:
             absent = [name for name in PROBES if not container.get(name)]
             live = container.get("livenessProbe")
-            if live and int(live.get("initialDelaySeconds") or 0) + _patience(live) >= TIME_TO_START:
+            if not live or int(live.get("initialDelaySeconds") or 0) + _patience(live) >= TIME_TO_START:
                 absent = [name for name in absent if name != "startupProbe"]
             elsewhere = [c.get("name", "") for c in helpers if any(c.get(name) for name in absent)]
             hint = f"; a probe of the sidecar {', '.join(elsewhere)} says nothing of it" if elsewhere else ""
@@ -137,9 +144,12 @@ def _stop(workload: Workload, container: Object, grace: int) -> RuleResult:
     rule = "a container that serves waits in preStop until no more requests come, and then has time to finish"
     hook = (container.get("lifecycle") or {}).get("preStop") or {}
     command = " ".join((hook.get("exec") or {}).get("command") or [])
-    if command in DRAINS:
-        return RuleResult(name, ok=True, seen=f"preStop is {command}, by which {DRAINS[command]} ends gracefully")
-    seconds = pre_stop_seconds(hook) if hook else 0.0
+    for beginning, program in DRAINS.items():
+        if command.startswith(beginning):
+            return RuleResult(name, ok=True, seen=f"preStop is {command}, by which {program} ends gracefully")
+    if not hook and re.search(r"(^|/)coredns[:@]", str(container.get("image"))):
+        return RuleResult(name, None, "CoreDNS waits by `lameduck` in its Corefile, which is not read")
+    seconds = pre_stop_seconds(hook) if hook else _shutdown_delay(container)
     if seconds is None:
         reason = f"preStop is {_asked(hook)}, whose duration is unknown: add a sleep to it"
         return RuleResult(name, None, reason, open=True)
@@ -157,13 +167,23 @@ def _stop(workload: Workload, container: Object, grace: int) -> RuleResult:
     return RuleResult(
         name,
         ok=grace > seconds,
-        seen=f"preStop lasts {seconds:g} s, terminationGracePeriodSeconds is {grace}"
+        seen=f"{'preStop' if hook else 'its shutdown delay'} lasts {seconds:g} s, "
+        f"terminationGracePeriodSeconds is {grace}"
         + ("" if grace > seconds else ": it is killed before it may finish"),
         rule=rule,
         remedy=f"set spec.template.spec.terminationGracePeriodSeconds above {seconds:g}, by the time that the longest "
         "request takes",
         field="spec.template.spec.terminationGracePeriodSeconds",
     )
+
+
+def _shutdown_delay(container: Object) -> float:
+    """The seconds for which the program itself goes on serving after SIGTERM, as far as its manifest shows."""
+    arguments = " ".join(map(str, [*(container.get("command") or []), *(container.get("args") or [])]))
+    if delays := _DELAY.findall(arguments):
+        return min(float(number) * (60 if unit == "m" else 1) for number, unit in delays)
+    gatekeeper = _GATEKEEPER.search(str(container.get("image")))
+    return GATEKEEPER_DELAY if gatekeeper and int(gatekeeper[1]) >= GATEKEEPER_DELAY_SINCE else 0
 
 
 def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
@@ -177,7 +197,7 @@ def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
 
 
 def resources(inventory: Inventory) -> Iterator[RuleResult]:
-    """Each container requests CPU and memory and has a memory limit, in its manifest or from a LimitRange.
+    """Each container requests CPU and memory and has a memory limit, by itself, by its pod or from a LimitRange.
 
     A CPU limit is not required: it throttles the container and adds no protection where all requests are right.
     """
@@ -190,6 +210,7 @@ def resources(inventory: Inventory) -> Iterator[RuleResult]:
                 f"{part}.{name}"
                 for part, name in needed
                 if not quantity.parse(_amount(container_resources, part, name) or defaults[part].get(name, 0))
+                and not quantity.parse(_amount(workload.pod.get("resources") or {}, part, name) or 0)
             ]
             yield RuleResult(
                 f"{workload} container {container.get('name')}",

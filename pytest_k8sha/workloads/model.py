@@ -13,6 +13,7 @@ from pytest_k8sha import _clock
 from pytest_k8sha.errors import NotEvaluated
 from pytest_k8sha.kube.selectors import covers, selects
 from pytest_k8sha.kubectl import pods
+from pytest_k8sha.workloads import limit_ranges, node_affinity
 from pytest_k8sha.workloads.taints import admits
 
 if TYPE_CHECKING:
@@ -307,17 +308,8 @@ class Inventory:
         return [c for c in containers if c.get("name") == default_container] or containers[:1]
 
     def defaults(self, namespace: str) -> dict[str, dict[str, str]]:
-        """The defaults that the LimitRanges of a namespace set for containers: ``{"requests": {...},
-        "limits": {...}}``."""
-        defaults: dict[str, dict[str, str]] = {"requests": {}, "limits": {}}
-        for limit in self.indexes.limits[namespace]:
-            for item in (limit.get("spec") or {}).get("limits") or []:
-                if item.get("type") == "Container":
-                    # A default limit without a default request is the request too. The first to say something wins.
-                    requests = {**(item.get("default") or {}), **(item.get("defaultRequest") or {})}
-                    defaults["requests"] = {**requests, **defaults["requests"]}
-                    defaults["limits"] = {**(item.get("default") or {}), **defaults["limits"]}
-        return defaults
+        """What the LimitRanges of a namespace give to containers, under ``requests`` and ``limits``."""
+        return limit_ranges.container_defaults(self.indexes.limits[namespace])
 
     def domains(self, key: str) -> dict[str, list[str]]:
         """The names of the schedulable nodes, by the value of a topology label such as `ZONE`."""
@@ -332,7 +324,8 @@ class Inventory:
         # Admission may have given its pods more tolerations than the template has.
         specs = [workload.pod, *(pod["spec"] for pod in self.pods_of(workload))]
         tolerations = [toleration for spec in specs for toleration in spec.get("tolerations") or []]
-        return {value for node in self.nodes if (value := _domain(node, key)) and admits(node, tolerations)}
+        nodes = [node for node in self.nodes if admits(node, tolerations) and node_affinity.matches(specs[0], node)]
+        return {_domain(node, key) for node in nodes} - {""}
 
     def domains_by_node(self, key: str) -> dict[str, str]:
         """The value of a topology label by node name, for all nodes that have one, schedulable or not."""

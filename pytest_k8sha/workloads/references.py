@@ -164,8 +164,14 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[RuleResult]:
 
     ``real`` is false for simulated pods, which have no metrics.
     """
+    by_target: dict[tuple[str, ...], list[str]] = {}
+    for scaler in inventory.autoscalers:
+        by_target.setdefault(_target(scaler), []).append(scaler["metadata"]["name"])
     for scaler in inventory.autoscalers:
         mistakes = list(_wrong_scaler(inventory, scaler))
+        if len(rivals := by_target[_target(scaler)]) > 1 and all(_target(scaler)):
+            ambiguous = f"the autoscalers {', '.join(rivals)} have one target, so none of them scales it"
+            mistakes.append((ambiguous, "keep one autoscaler, with all metrics in spec.metrics", "spec.scaleTargetRef"))
         idle = _idle(scaler, real=real)
         if idle and not mistakes and age(idle[2]) < WARM_UP:
             yield RuleResult(
@@ -182,6 +188,11 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[RuleResult]:
             remedy="; ".join(how for _, how, _ in mistakes),
             field=mistakes[0][2] if mistakes else "",
         )
+
+
+def _target(scaler: Object) -> tuple[str, ...]:
+    target = (scaler.get("spec") or {}).get("scaleTargetRef") or {}
+    return scaler["metadata"].get("namespace", ""), target.get("kind", ""), target.get("name", "")
 
 
 IDLE = {
@@ -280,16 +291,18 @@ def _measured(spec: Mapping[str, Any]) -> set[tuple[str, str]]:
 def _without_request(inventory: Inventory, workload: Workload, name: str, only: str) -> list[str]:
     """The containers that the autoscaler asks for a request and that have none. By its rules (kubernetes/kubernetes,
     pkg/controller/podautoscaler/replica_calculator.go) sidecars count, a metric of one container asks this one alone,
-    and a request of the whole pod takes the place of all."""
-    pod_resources = workload.pod.get("resources") or {}
-    if not only and any((pod_resources.get(part) or {}).get(name) for part in ("requests", "limits")):
+    and a pod with resources of its own needs the request in one place only."""
+    if name in inventory.defaults(workload.namespace)["requests"]:
         return []
-    default = inventory.defaults(workload.namespace)["requests"]
-    bare = []
-    for container in (*workload.containers, *workload.sidecars):
-        if only not in {"", container.get("name")}:
-            continue
-        resources = container.get("resources") or {}
-        if not any((resources.get(part) or {}).get(name) for part in ("requests", "limits")) and name not in default:
-            bare.append(str(container.get("name")))
-    return bare
+    if not only and _requested(workload.pod):
+        parts = [workload.pod, *workload.containers, *(workload.pod.get("initContainers") or [])]
+        if any(name in _requested(part) for part in parts):
+            return []
+    running = [c for c in (*workload.containers, *workload.sidecars) if only in {"", c.get("name")}]
+    return [str(container.get("name")) for container in running if name not in _requested(container)]
+
+
+def _requested(spec: Mapping[str, Any]) -> set[str]:
+    """The resources that a pod or a container requests; a limit without a request is the request too."""
+    resources = spec.get("resources") or {}
+    return {name for part in ("requests", "limits") for name, size in (resources.get(part) or {}).items() if size}

@@ -87,6 +87,7 @@ def _left(scaler: Object) -> int:
 
 
 def _kept(policy: Mapping[str, Any], before: int) -> int:
-    """The replicas that a policy keeps of those at the beginning of its period; a fraction is removed."""
+    """The replicas that a policy keeps of those at the beginning of its period; a fraction is removed. The controller
+    calculates in floating point, where 80 percent less than 20 is just below 4."""
     value = int(policy["value"])
-    return before - value if policy["type"] == "Pods" else before * (100 - value) // 100
+    return before - value if policy["type"] == "Pods" else int(before * (1 - value / 100))

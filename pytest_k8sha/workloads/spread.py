@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 PLACES = {HOST: "node", ZONE: "zone"}
 
+_NAME = "kubernetes.io/metadata.name"
+
 UNKNOWN = "?"
 """The place of pods whose node is not known, or lacks the label that says where it is."""
 
@@ -31,15 +33,39 @@ def _constraints(workload: Workload, key: str, replicas: int) -> Iterator[tuple[
             hard = item.get("whenUnsatisfiable", "DoNotSchedule") == "DoNotSchedule"
             if hard and skew >= replicas:
                 how, hard = f"{how} with maxSkew {skew}, for {replicas} replicas,", False
-            yield how, hard, item.get("labelSelector")
+            yield how, hard, _counted(workload, item)
     anti = (workload.pod.get("affinity") or {}).get("podAntiAffinity") or {}
     for term in anti.get("requiredDuringSchedulingIgnoredDuringExecution") or []:
         if term.get("topologyKey") == key:
-            yield "podAntiAffinity required", True, term.get("labelSelector")
+            yield "podAntiAffinity required", True, _repelled(workload, term)
     for weighted in anti.get("preferredDuringSchedulingIgnoredDuringExecution") or []:
         term = weighted.get("podAffinityTerm") or {}
         if term.get("topologyKey") == key:
-            yield "podAntiAffinity preferred", False, term.get("labelSelector")
+            yield "podAntiAffinity preferred", False, _repelled(workload, term)
+
+
+def _counted(workload: Workload, constraint: Object) -> Object | None:
+    """The selector of the pods that a spread constraint counts. An empty one counts no pod, unless ``matchLabelKeys``
+    adds a label to it (``countPodsMatchSelector``)."""
+    selector: Object | None = constraint.get("labelSelector")
+    revision = "pod-template-hash" if workload.kind == "Deployment" else "controller-revision-hash"
+    added = {*workload.labels, revision} & {*(constraint.get("matchLabelKeys") or ())}
+    return selector if added or any((selector or {}).values()) else None
+
+
+def _repelled(workload: Workload, term: Object) -> Object | None:
+    """The selector of an anti-affinity term; None where the term is about other namespaces alone. Of a namespace's
+    labels only its name is known here, so a namespaceSelector counts as matching by all others."""
+    names, selector = term.get("namespaces") or [], term.get("namespaceSelector")
+    if selector is None:
+        at_home = not names
+    else:
+        by_name = {
+            "matchLabels": {key: value for key, value in (selector.get("matchLabels") or {}).items() if key == _NAME},
+            "matchExpressions": [rule for rule in selector.get("matchExpressions") or [] if rule.get("key") == _NAME],
+        }
+        at_home = selects(by_name, {_NAME: workload.namespace})
+    return term.get("labelSelector") if at_home or workload.namespace in names else None
 
 
 def spread_constraints(inventory: Inventory) -> Iterator[RuleResult]:
@@ -78,7 +104,10 @@ def _wish(workload: Workload, replicas: int, key: str, domain: str) -> RuleResul
     elif mine:
         observation = f"{mine[0][0]} is a preference: all replicas may share one {domain}"
     elif constraints:
-        selectors = "; ".join(f"{how} selects {text(selector)}" for how, _, selector in constraints)
+        selectors = "; ".join(
+            f"{how} selects {text(selector) if selector else 'no pod of its namespace'}"
+            for how, _, selector in constraints
+        )
         observation = f"its selector does not match the workload's own pods, so it has no effect: {selectors}"
     else:
         observation = f"no constraint spreads it over {domain}s"
@@ -98,23 +127,41 @@ def replaceable(inventory: Inventory) -> Iterator[RuleResult]:
     """A binding spread leaves room for the replacement of a lost replica.
 
     The nodes of a lost zone stay registered. With the default ``nodeTaintsPolicy: Ignore`` such a zone counts as one
-    with no pod, so that any replacement elsewhere exceeds ``maxSkew`` and stays Pending. Required anti-affinity needs
-    one place more than there are replicas.
+    with no pod, so that each other zone takes ``maxSkew`` replicas at most; so it is with fewer zones left than
+    ``minDomains``. Required anti-affinity needs one place more than there are replicas.
     """
     for workload in inventory.scalable:
         replicas = inventory.wanted(workload)
         if replicas < 2:
             yield RuleResult(str(workload), None, "one replica cannot be spread (see AVL-WRK-001)")
             continue
-        findings = [*_skewed(workload), *_crowded(inventory, workload, replicas)]
+        replicas = max(replicas, workload.replicas)  # an autoscaler may be above its minimum
+        findings = [*_skewed(inventory, workload, replicas), *_crowded(inventory, workload, replicas)]
         yield from findings or [RuleResult(str(workload), ok=True, seen="a lost replica can be placed elsewhere")]
 
 
-def _skewed(workload: Workload) -> Iterator[RuleResult]:
+def _skewed(inventory: Inventory, workload: Workload, replicas: int) -> Iterator[RuleResult]:
     for index, item in enumerate(workload.pod.get("topologySpreadConstraints") or []):
         hard = item.get("whenUnsatisfiable", "DoNotSchedule") == "DoNotSchedule"
-        if hard and item.get("nodeTaintsPolicy") != "Honor" and selects(item.get("labelSelector"), workload.labels):
-            domain = PLACES.get(item.get("topologyKey", ""), item.get("topologyKey", ""))
+        honors, least = item.get("nodeTaintsPolicy") == "Honor", int(item.get("minDomains") or 1)
+        if not hard or (honors and least == 1) or not selects(_counted(workload, item), workload.labels):
+            continue
+        key, skew = item.get("topologyKey", ""), int(item.get("maxSkew") or 1)
+        domain, left = PLACES.get(key, key), len(inventory.room(workload, key)) - 1
+        if left * skew >= replicas:
+            continue
+        if honors and 0 <= left < least:
+            field = f"spec.template.spec.topologySpreadConstraints[{index}].minDomains"
+            yield RuleResult(
+                f"{workload} over {domain}s",
+                ok=False,
+                seen=f"minDomains {least} with maxSkew {skew}: the {domain}s that a loss leaves take {left * skew} of "
+                f"{replicas} replicas, and the others stay Pending",
+                rule="a binding spread leaves room for the replacement of a lost replica",
+                remedy=f"lower {field} to {max(1, left)}, or add {domain}s",
+                field=field,
+            )
+        elif not honors:
             yield RuleResult(
                 f"{workload} over {domain}s",
                 ok=False,
@@ -133,7 +180,7 @@ def _crowded(inventory: Inventory, workload: Workload, replicas: int) -> Iterato
         domain_count = len(inventory.room(workload, key))
         # Where no node has the label, the term keeps no two pods apart.
         if (
-            selects(term.get("labelSelector"), workload.labels)
+            selects(_repelled(workload, term), workload.labels)
             and inventory.domains_by_node(key)
             and domain_count <= replicas
         ):
@@ -223,7 +270,7 @@ def _open(subject: str, counts: Counter[str], key: str) -> RuleResult:
 def _need(inventory: Inventory, workload: Workload) -> tuple[int, str]:
     """The number of replicas that the service requires. ``maxUnavailable`` limits drains and does not count here."""
     for budget in inventory.budgets_of(workload):
-        if (budget.get("spec") or {}).get("maxUnavailable") is None:
+        if (budget.get("spec") or {}).get("minAvailable") is not None:
             least = desired_healthy(budget, inventory.wanted(workload))
             if least > 1:
                 return least, f"{bound(budget)} of PodDisruptionBudget {budget['metadata']['name']}"

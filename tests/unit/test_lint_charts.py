@@ -35,6 +35,32 @@ FINDINGS = {
     },
     "redis": {"cache-redis-master": "AVL-WRK-001 AVL-WRK-003", "cache-redis-replicas": "AVL-SPR-001"},
     "wordpress": {"blog-mariadb": "AVL-WRK-001 AVL-WRK-003", "blog-wordpress": "AVL-WRK-001 AVL-WRK-003"},
+    "alertmanager": {"alertmanager": "AVL-PDB-001 AVL-PRB-002 AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
+    "argo-rollouts": {"argo-rollouts": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-004"},
+    "aws-load-balancer-controller": {
+        "aws-load-balancer-controller": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-003 AVL-WRK-004"
+    },
+    "aws-vpc-cni": {"aws-node": "AVL-WRK-004"},
+    "chaos-mesh": {"chaos-daemon": "AVL-PRB-001 AVL-WRK-003 AVL-WRK-004"},
+    "cloudnative-pg-barman": {"barman-cloud": "AVL-PRB-002 AVL-WRK-001 AVL-WRK-003 AVL-WRK-004 AVL-WRK-006"},
+    "cockroachdb": {"cockroachdb": "AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
+    "coredns": {"coredns": "AVL-WRK-001 AVL-WRK-006"},
+    "elasticsearch": {"elasticsearch": "AVL-PRB-001 AVL-WRK-003"},
+    "gatekeeper": {"gatekeeper": "AVL-SPR-001"},
+    "keda": {"keda-operator": "AVL-WRK-001"},
+    "kong": {"kong": "AVL-WRK-001 AVL-WRK-004"},
+    "kube-state-metrics": {"kube-state-metrics": "AVL-WRK-001 AVL-WRK-003 AVL-WRK-004"},
+    "kyverno": {"kyverno": "AVL-WRK-001 AVL-WRK-003"},
+    "nats": {"nats": "AVL-SPR-001 AVL-WRK-004"},
+    "online-boutique": {
+        "email": "AVL-PRB-001 AVL-PRB-002 AVL-WRK-001 AVL-WRK-003",
+        "redis-cart": "AVL-PRB-001 AVL-PRB-002 AVL-WRK-001 AVL-WRK-003",
+    },
+    "podinfo": {"podinfo": "AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
+    "promtail": {"promtail": "AVL-WRK-004"},
+    "traefik": {"traefik": "AVL-WRK-001 AVL-WRK-004"},
+    "vault": {"vault": "AVL-PRB-001 AVL-WRK-004"},
+    "velero": {"velero": "AVL-SEL-003 AVL-WRK-004", "node-agent": "AVL-SEL-003 AVL-WRK-004"},
 }
 """By chart and name of the object: the checks that fail."""
 
@@ -52,7 +78,10 @@ def test_every_chart_has_its_findings() -> None:
 def test_a_chart_has_these_findings_alone(chart: str) -> None:
     """A further finding is a false alarm until somebody has judged it."""
     checks: dict[str, set[str]] = {}
-    for finding in linted(chart).findings:
+    result = linted(chart)
+    # A script as preStop does not show how long it waits.
+    assert any(check == "AVL-WRK-003" for check, *_ in result.unknown) == (chart == "redis")
+    for finding in result.findings:
         name = finding.message.split()[1].partition("/")[2].rstrip(":")
         checks.setdefault(name, set()).add(finding.rule.id)
     assert {name: " ".join(sorted(ids)) for name, ids in checks.items()} == FINDINGS[chart]

@@ -155,3 +155,11 @@ def test_a_budget_without_a_bound_blocks_every_drain() -> None:
     (result,) = budgets.satisfiable(inventory(workload(), budgets=[budget()]))
     assert not result.ok
     assert "neither minAvailable nor maxUnavailable" in result.seen
+
+
+@pytest.mark.parametrize(("least", "ok"), [(7, True), (8, False)])
+def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int, ok: bool) -> None:
+    """An update takes one of eight pods away, whichever of the two workloads it is."""
+    both = [workload(name, replicas=4, labels={"app": "web"}) for name in ("stable", "canary")]
+    results = budgets.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
+    assert [result.ok for result in results] == [ok, ok]

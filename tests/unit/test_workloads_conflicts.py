@@ -84,3 +84,10 @@ def test_a_rollout_is_not_left_half_way(paused: bool, updated: int, ok: bool) ->
     web = workload(paused=paused)
     web.obj["status"] = {"updatedReplicas": updated}
     assert [result.ok for result in conflicts.paused_rollouts(inventory(web))] == [ok]
+
+
+def test_an_external_name_needs_no_ports() -> None:
+    """The number in the backend is a port of the external host."""
+    front = service(type="ExternalName", ports=[])
+    (result,) = conflicts.ingress_backends(inventory(services=[front], ingresses=[ingress("web", number=443)]))
+    assert result.ok

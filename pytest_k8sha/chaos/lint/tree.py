@@ -26,6 +26,7 @@ _BOOLS = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
     **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
 }
+_UNTAGGED = "?"
 _NULLS = {"", "~", "null", "Null", "NULL"}
 _INT = re.compile(r"[-+]?(?:0|[1-9][0-9]{0,30})\Z")
 _OTHER_INT = re.compile(r"[-+]?0(?:[xX][0-9a-fA-F]{1,30}|[oO]?[0-7]{1,30}|[bB][01]{1,64})\Z")
@@ -163,6 +164,7 @@ def parse(text: str) -> tuple[list[Document], list[Mistake]]:
     loader = None
     try:
         loader = loader_type(text)
+        loader.DEFAULT_SCALAR_TAG = _UNTAGGED  # else `!!str 80` could not be told from `80`
         while loader.check_node():
             node = loader.get_node()
             if "*" in text and _means(node, {}) > MAX_NODES:
@@ -261,7 +263,7 @@ class _Reader:
 
 
 def _is_plain(tag: str | None) -> bool:
-    return tag is None or tag == "tag:yaml.org,2002:str"
+    return tag is None or tag.removeprefix("tag:yaml.org,2002:") in {_UNTAGGED, "int", "float", "bool", "null"}
 
 
 def scalar(raw: str) -> Scalar:

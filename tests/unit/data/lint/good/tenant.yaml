@@ -26,7 +26,7 @@ spec:
   - type: Container
     default: {cpu: 2}
     defaultRequest: {cpu: 0.1}
-    max: {cpu: 4, memory: 8Gi}
+    max: {cpu: 4}
   - type: PersistentVolumeClaim
     max: {storage: 100Gi}
 ---

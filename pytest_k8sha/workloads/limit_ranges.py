@@ -1,0 +1,24 @@
+"""The requests and limits that LimitRanges give to containers without their own."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+
+def container_defaults(limit_ranges: Iterable[Mapping[str, Any]]) -> dict[str, dict[str, str]]:
+    """``{"requests": {...}, "limits": {...}}``; the first LimitRange that has a value wins.
+
+    The API server completes a manifest (``SetDefaults_LimitRangeItem``): the default limit is the maximum, and the
+    default request is the default limit, or else the minimum.
+    """
+    defaults: dict[str, dict[str, str]] = {"requests": {}, "limits": {}}
+    for limit_range in limit_ranges:
+        for item in (limit_range.get("spec") or {}).get("limits") or []:
+            if item.get("type") == "Container":
+                limits = {**(item.get("max") or {}), **(item.get("default") or {})}
+                requests = {**(item.get("min") or {}), **limits, **(item.get("defaultRequest") or {})}
+                defaults = {"requests": requests | defaults["requests"], "limits": limits | defaults["limits"]}
+    return defaults
