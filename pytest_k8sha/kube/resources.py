@@ -59,7 +59,7 @@ class Resource:
             try:
                 answer = self.client.request("GET", self.kind.path(namespace), query=query)
             except ApiError as error:
-                if error.status != 410 or not query.get("continue"):
+                if error.status != 410 or not (query.get("continue") and query["limit"]):  # once only
                     raise
                 items.clear()
                 query.update({"continue": None, "limit": None})
