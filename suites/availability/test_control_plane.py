@@ -78,3 +78,4 @@ def test_leaders_are_elected(cluster: Cluster, judge: Judge) -> None:
     service = managed_control_plane.find(cluster)
     leases, now = leader_election.renewed_leases(cluster)
     report(judge, control_plane.judge_leaders(leases, now, operator=service.name if service else ""))
+    leader_election.judge_flags(judge, cluster.resource("v1", "Pod").list("kube-system", labels="tier=control-plane"))

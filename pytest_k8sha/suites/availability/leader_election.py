@@ -105,6 +105,21 @@ def candidates(
     return leaders
 
 
+def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
+    """Reports each static pod of the control plane whose flags switch leader election off. The Lease does not show
+    such an instance while the others renew it."""
+    for pod in pods:
+        component = (pod["metadata"].get("labels") or {}).get("component")
+        flags = [flag for c in pod["spec"]["containers"] for key in ("command", "args") for flag in c.get(key) or []]
+        values = [flag.partition("=")[2].lower() for flag in flags if flag.partition("=")[0] == "--leader-elect"]
+        if component in control_plane.LEADERS and values and values[-1] in {"false", "f", "0"}:
+            judge.bad(
+                f"Pod kube-system/{pod['metadata']['name']}",
+                seen=f"it runs with --leader-elect={values[-1]}, and works whether or not another {component} leads",
+                remedy=f"start {component} with --leader-elect=true on each member",
+            )
+
+
 def _holder(lease: Mapping[str, Any] | None) -> str:
     return ((lease or {}).get("spec") or {}).get("holderIdentity") or ""
 

@@ -1,0 +1,22 @@
+"""An instance without leader election beside others that renew the Lease."""
+
+from __future__ import annotations
+
+from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.suites.availability.leader_election import judge_flags
+
+
+def test_one_scheduler_of_three_without_leader_election() -> None:
+    """That one is named. The default is to elect, and the last flag counts."""
+    flags = {"a": [], "b": ["--leader-elect=false"], "c": ["--leader-elect=false", "--leader-elect"]}
+    pods = [
+        {
+            "metadata": {"name": f"kube-scheduler-{member}", "labels": {"component": "kube-scheduler"}},
+            "spec": {"containers": [{"command": ["kube-scheduler", *words]}]},
+        }
+        for member, words in flags.items()
+    ]
+    judge = Judge()
+    judge_flags(judge, pods)
+    assert [(f.subject, f.verdict) for f in judge.findings] == [("Pod kube-system/kube-scheduler-b", Verdict.FAILED)]
