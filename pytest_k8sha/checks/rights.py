@@ -38,6 +38,8 @@ READS = (
         "validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations",
         "tenancy",
     ),
+    ("constraints.gatekeeper.sh", "*", "tenancy"),
+    ("kyverno.io", "clusterpolicies policies", "tenancy"),
     ("flowcontrol.apiserver.k8s.io", "flowschemas prioritylevelconfigurations", "tenancy"),
     ("multitenancy.example.com", "tenants", "tenancy"),
     ("policy.networking.k8s.io", "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies", "tenancy"),
@@ -111,7 +113,7 @@ def rules(
     resources of `IMPERSONATED`; None allows any name. Of ``further_groups`` each kind may be read."""
     rules = []
     for group, resources in readable(suites).items():
-        if resources == ["*"]:
+        if resources == ["*"] and (group, "*", "restore") in READS:
             rules.append(group)
         elif group not in further_groups:
             yield "", _rule([group], resources, READING)

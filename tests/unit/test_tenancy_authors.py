@@ -292,6 +292,7 @@ def test_a_selector_may_have_several_ways_out() -> None:
     space = {"metadata": {"labels": {"team": "x", "tenant": "yes"}}}
     one = tenant()
     one.cluster.resource = lambda _, kind: SimpleNamespace(list=lambda: objects.get(kind, []), get=lambda _: space)
+    one.cluster.kinds = []
     found = exemptions.find_exemptions(one.cluster, one)
     assert found.objects == [{"skip": "yes"}, {"team": None}]
     assert found.namespaces == [{"skip": "yes"}, {"tenant": None}, {"team": None}]

@@ -13,7 +13,7 @@ from pytest_k8sha.errors import ApiError, NotEvaluated, RequestError, WaitTimeou
 from pytest_k8sha.model import nonce
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.suites.tenancy.secrets import require_created_tenants
-from pytest_k8sha.tenancy import admission_rules, pod_variants
+from pytest_k8sha.tenancy import admission_rules, pod_variants, policy_engines
 from pytest_k8sha.tenancy.writers import authors, each_namespace
 
 if TYPE_CHECKING:
@@ -44,6 +44,8 @@ class Violation:
     what: str
     body: dict[str, Any]
     says: str
+    control: dict[str, Any] | None = None
+    """The same object without the violation. Where it is admitted, any refusal is for the violation."""
 
 
 def labels(tenant: Tenant) -> Iterator[Violation]:
@@ -65,11 +67,12 @@ def registries(tenant: Tenant) -> Iterator[Violation]:
     alike = f"{tenant.expects.registries[0].rstrip('/')}.evil.invalid/{pod_variants.IMAGE}"
     for image in (FOREIGN, alike):
         for container_kind, key in (("a container", "containers"), ("an init container", "initContainers")):
-            violating_pod = pod_variants.pod(tenant, initContainers=[pod_variants.container(tenant, "first")])
+            right = pod_variants.pod(tenant, initContainers=[pod_variants.container(tenant, "first")])
+            violating_pod = copy.deepcopy(right)
             violating_pod["spec"][key][0]["image"] = image
-            yield Violation(f"a pod with {image} in {container_kind}", violating_pod, image)
-            deployment = pod_variants.deployment(tenant, template=violating_pod)
-            yield Violation(f"a Deployment with {image} in {container_kind}", deployment, image)
+            yield Violation(f"a pod with {image} in {container_kind}", violating_pod, image, right)
+            deployment, control = (pod_variants.deployment(tenant, template=pod) for pod in (violating_pod, right))
+            yield Violation(f"a Deployment with {image} in {container_kind}", deployment, image, control)
 
 
 def privileged(tenant: Tenant) -> Iterator[Violation]:
@@ -101,7 +104,10 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
                     continue
                 for violation in mine:
                     subject = f"{tenant.namespace}: {violation.what}, by {requester}"
-                    refused(judge, cluster, subject, create(violation.body), violation.says, client=client)
+                    control = create(violation.control) if violation.control else None
+                    refused(
+                        judge, cluster, subject, create(violation.body), violation.says, client=client, control=control
+                    )
     if not has_violations:
         raise NotEvaluated(f"no tenant says which {rule} are right", remedy="say so under expects in tenant.yaml")
 
@@ -116,6 +122,7 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         try:
             path = f"{PATHS['Deployment'].format(tenant.namespace)}/{name}"
             right = {"spec": {"template": {"metadata": {"annotations": {"k8sha.dev/touched": "yes"}}}}}
+            same_image = {"spec": {"template": {"spec": {"containers": [pod_variants.container(tenant)]}}}}
             for requester, client in authors(tenant, *RESOURCES["Deployment"], verb="patch"):
                 if not positive_control(
                     judge, client, Attempt(f"change {name} in a right way", "PATCH", path, body=right), requester
@@ -124,7 +131,8 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                 for violation, patch, says in _changes(tenant):
                     attempt = Attempt(violation, "PATCH", path, body=patch)
                     subject = f"{tenant.namespace}: a Deployment changed so that it {violation}, by {requester}"
-                    refused(judge, cluster, subject, attempt, says, client=client)
+                    control = Attempt("keep the image", "PATCH", path, body=same_image) if says == FOREIGN else None
+                    refused(judge, cluster, subject, attempt, says, client=client, control=control)
         finally:
             deployments.delete(name, tenant.namespace)
 
@@ -160,16 +168,18 @@ def refused(
     client: Client | None = None,
     by: tuple[str, ...] = ENGINES,
     remedy: str = "",
+    control: Attempt | None = None,
 ) -> None:
-    """Passes if one of ``by`` refuses the attempt with a message that contains ``says``.
+    """Passes if one of ``by`` refuses the attempt with a message that contains ``says``, or with any message while the
+    ``control`` is admitted: Kyverno names the path of a field, not its value.
 
     ``client`` sends it (default: the administrator's). An admitted attempt is repeated while a new policy binding may
     not be in force yet.
     """
 
-    def send() -> RequestError | None:
+    def send(request: Attempt = attempt) -> RequestError | None:
         try:
-            attempt.send(client or cluster.client)
+            request.send(client or cluster.client)
         except RequestError as error:
             return error
         return None
@@ -186,7 +196,7 @@ def refused(
         judge.bad(subject, seen=f"it is admitted; {how}", remedy=remedy or remedies)
         return
     denial = attribute(answer) if isinstance(answer, ApiError) else None
-    if denial and denial.by in by and says in denial.message:
+    if denial and denial.by in by and (says in denial.message or (control and send(control) is None)):
         judge.ok(subject, f"refused by {denial}")
     elif denial and denial.by in by:
         judge.unsure(subject, f"refused by {denial}, which does not speak of {says!r}: {denial.message}")
@@ -209,17 +219,23 @@ def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     """Reads which operations each policy and webhook of a tenant's namespace is asked about; nothing is sent to it."""
     for tenant in each_namespace(tenants):
         judging = [r for r in admission_rules.read(cluster, tenant.namespace) if r.denies and not r.elsewhere]
-        for rule in judging:
+        for rule in (rule for rule in judging if rule.judges_workloads):
             resources = rule.only_new()
             judge.that(
                 not resources,
                 f"{tenant.namespace}: {rule.name}",
                 seen=f"it judges {', '.join(resources)} when they are created, and no change of them"
                 if resources
-                else "it judges changes as well",
+                else "it is asked about changes as well",
             )
+        for engine_rule in policy_engines.read(cluster, tenant.namespace):
+            if engine_rule.only_new:
+                observation = (
+                    f"it judges {', '.join(engine_rule.only_new)} when they are created, and no change of them"
+                )
+                judge.bad(f"{tenant.namespace}: {engine_rule.name}", seen=observation)
     if not judge.findings:
-        raise NotEvaluated("no webhook and no policy judges the objects of tenants")
+        raise NotEvaluated("no webhook and no policy judges the workloads of tenants")
 
 
 def _bindings(cluster: Cluster) -> list[dict[str, Any]]:

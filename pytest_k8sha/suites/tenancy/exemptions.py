@@ -12,6 +12,7 @@ from pytest_k8sha.model import Verdict
 from pytest_k8sha.suites.tenancy.admission_policies import RULES, create, refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt, forbid, positive_control
 from pytest_k8sha.suites.tenancy.hijacking import REFUSED_BY
+from pytest_k8sha.tenancy import policy_engines
 from pytest_k8sha.tenancy.network.policy import Selector
 from pytest_k8sha.tenancy.writers import each_namespace
 
@@ -45,9 +46,14 @@ def find_exemptions(cluster: Cluster, tenant: Tenant) -> SelectorExemptions:
     Changes that add labels come first: an object that lacks one may be refused for that."""
     labels = _labels(cluster, tenant)
     exemptions = SelectorExemptions()
-    for name, objects, namespaces in _selectors(cluster):
-        if not all(Selector.model_validate(selector).matches(labels) for selector in namespaces):
-            continue
+    applying = [
+        (name, objects, namespaces)
+        for name, objects, namespaces in _selectors(cluster)
+        if all(Selector.model_validate(selector).matches(labels) for selector in namespaces)
+    ]
+    engines = policy_engines.read(cluster, tenant.namespace)
+    applying += [(rule.name, rule.object_selectors, rule.namespace_selectors) for rule in engines]
+    for name, objects, namespaces in applying:
         for selectors, into, current_labels in (
             (objects, exemptions.objects, {}),
             (namespaces, exemptions.namespaces, labels),

@@ -161,7 +161,7 @@ def _by_twin(error: RequestError, twin: FailingCopy) -> bool:
 def failing_copies(cluster: Cluster, tenant: Tenant) -> list[FailingCopy]:
     """A twin for each validating webhook and each bound, denying policy that applies to the tenant's namespace."""
     return [
-        _webhook(rule.obj, tenant) if "clientConfig" in rule.obj else _policy(rule.obj, tenant)
+        _webhook(rule.obj, tenant) if rule.is_webhook else _policy(rule.obj, tenant)
         for rule in admission_rules.read(cluster, tenant.namespace)
         if rule.denies and not rule.elsewhere
     ]
@@ -284,6 +284,8 @@ def _kind_of(cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]
     """The path and a right object of the first kind that the rules name and that tenants make."""
     for (group, resource), body in _makeable(cluster, tenant).items():
         for rule in rules:
+            if not {"CREATE", "*"} & {*(rule.get("operations") or ())}:
+                continue  # it protects objects from deletion or change, and has nothing to say about new ones
             groups, resources = rule.get("apiGroups") or [], rule.get("resources") or []
             if {group, "*"} & set(groups) and {resource, "*", "*/*"} & set(resources):
                 base = f"/apis/{body['apiVersion']}" if group else "/api/v1"
