@@ -103,6 +103,10 @@ class TenantOrder(BaseModel):
     promises: list[str] = Field(
         default_factory=list, description="what isolation is promised (default: all that the model promises)"
     )
+    allowProbes: bool = Field(  # noqa: N815
+        default=False,
+        description="the owner allows a probe pod in each namespace, and connections to the tenant's pods",
+    )
 
     @field_validator("name")
     @classmethod

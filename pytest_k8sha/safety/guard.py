@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import threading
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.errors import ImpactRefused
@@ -127,6 +127,9 @@ class Guard:
             return Impact.OBSERVE
         if is_dry(method, query, body) and not connecting:
             return Impact.REHEARSE
+        if method == "POST" and target.namespace and not target.name and isinstance(body, dict):
+            metadata = body.get("metadata")  # a new object is named in the body
+            target = replace(target, name=str(metadata.get("name", "")) if isinstance(metadata, dict) else "")
         return Impact.EXERCISE if self._is_own(method, target) else Impact.DISRUPT
 
     def admit(self, method: str, path: str, query: Mapping[str, Any] | None, body: Any) -> Ticket:

@@ -27,6 +27,10 @@ class Mapped(BaseModel):
     personas: dict[str, PersonaOrder] = Field(min_length=1, description="role → who, and so how to act as them")
     expects: Expectations | None = Field(None, description="what the tenant's pods promise")
     promises: list[str] = Field(default_factory=list, description="what isolation is promised (default: all)")
+    allowProbes: bool = Field(  # noqa: N815
+        default=False,
+        description="the owner allows a probe pod in each namespace, and connections to the tenant's pods",
+    )
 
     @field_validator("name")
     @classmethod

@@ -280,4 +280,4 @@ def _template(mutant: Mutant, folder: Path, values: Mapping[str, str]) -> Path:
 def test_every_check_of_the_network_has_a_mutant_here() -> None:
     """A check without a mutant is a claim without proof."""
     proved = {check for mutant in MUTANTS.values() for check in mutant.checks}
-    assert set(SUITE) == proved == set(EVERY)
+    assert {check for check in SUITE if SUITE[check].requires} == proved == set(EVERY)

@@ -174,6 +174,7 @@ def _all_pass(suite: str, most: Impact, outcome: Any) -> None:
 # some kinds of their own (test_storage_systems, test_restore_volumes).
 OTHERS = {"network", "serving", "escapes", "tenant-crd", "velero", "federation", "snapshots", "storage", "volumes"}
 OTHERS |= {"failover-drills", "stateful", "applications", "velero-pods", "snapshot-trials", "federation-pods"}
+OTHERS |= {"probed-network"}
 
 
 HERE = {name: mutant for name, mutant in MUTANTS.items() if mutant.suite not in OTHERS}

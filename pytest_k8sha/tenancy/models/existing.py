@@ -51,6 +51,8 @@ class ExistingModel:
                     remedy="its schema: k8sha schema tenants",
                 )
             return [self._filled(order)]
+        if order.allowProbes:
+            raise UsageError("allowProbes belongs to each tenant in the mapping", value=str(options.mapping))
         if order.namespaces or order.personas:
             raise UsageError("namespaces and personas are in the mapping", value=str(options.mapping))
         tenants = [mapping.order_of(tenant) for tenant in mapping.read(options.mapping)]

@@ -129,7 +129,10 @@ def survey(
     """
     foreign = [t.name for t in tenants if not t.owned]
     if foreign:
-        raise NotEvaluated(f"probe pods may go only to tenants that this run made, not to {', '.join(foreign)}")
+        raise NotEvaluated(
+            f"probe pods may go only to tenants that this run made, not to {', '.join(foreign)}",
+            remedy="TEN-NET-015 reads their policies, and TEN-NET-016 dials those with allowProbes: true",
+        )
     outside = cluster.create_namespace("outside", {"pod-security.kubernetes.io/enforce": "privileged"})
     visitors, unasked = create_visitor_namespaces(cluster, tenants)
     sites = [Site(t.namespace, t.expects.labels, ports=tuple(v.port for v in t.expects.visitors)) for t in tenants]

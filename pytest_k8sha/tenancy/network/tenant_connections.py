@@ -220,13 +220,13 @@ class _Distinctions:
             pod = Pod.of({**obj, "status": {"podIP": address, **status}}, namespace)
             labels = frozenset((key, value) for key, value in pod.labels.items() if key in self.keys)
             blocks = tuple(block.holds(pod.ip) for block in self.blocks)
-            key = _controller_name(obj), labels, pod.ports, blocks
+            key = controller_name(obj), labels, pod.ports, blocks
             workload = groups.get(key)
             groups[key] = replace(workload, count=workload.count + 1) if workload else Workload(key[0], pod)
         return list(groups.values())
 
 
-def _controller_name(pod: Mapping[str, Any]) -> str:
+def controller_name(pod: Mapping[str, Any]) -> str:
     """That of the Deployment, where a ReplicaSet has its name with the hash of the pod's template."""
     name = str(controller(pod).get("name") or pod["metadata"]["name"])
     return name.removesuffix(f"-{(pod['metadata'].get('labels') or {}).get(HASH, '')}")

@@ -1,0 +1,120 @@
+"""Dials the running pods of tenants that allow it, from a probe in each of their namespaces. No policy is changed."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.tenancy.network import admin, client_pods, probe_pods
+from pytest_k8sha.tenancy.network.connectivity_matrix import Outcome, ProbeResult
+from pytest_k8sha.tenancy.network.endpoints import TCP, Namespace, Pod
+from pytest_k8sha.tenancy.network.survey import Rules
+from pytest_k8sha.tenancy.network.tenant_connections import controller_name
+from pytest_k8sha.workloads.model import is_serving
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.tenancy.network.client_pods import ClientPod
+    from pytest_k8sha.tenancy.tenant import Tenant
+
+AT_ONCE = 4
+DEADLINE = 600.0
+"""Seconds for all connections; those that were not dialled by then are inconclusive."""
+SETTLING = 5
+"""The least seconds that the network gets to apply its policies to the new probes."""
+DISCARD = 9
+"""A port at which nothing listens. Where a connection to it succeeds, a proxy accepts all of them."""
+
+
+@dataclass(frozen=True)
+class Target:
+    """A TCP port that a workload declares, at one of its ready pods. ``control`` is the probe in its namespace."""
+
+    name: str
+    pod: Pod
+    port: int
+    control: ClientPod
+
+
+def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+    """Both ends of a connection must allow probes. A closed port counts only if its own namespace reaches it."""
+    consenting = [tenant for tenant in tenants if client_pods.are_allowed(tenant)]
+    if len(consenting) < 2:
+        raise NotEvaluated(
+            "fewer than two tenants allow probes", remedy="set allowProbes: true where their owners agree"
+        )
+    for tenant in (tenant for tenant in tenants if tenant not in consenting):
+        judge.skip(tenant, "it does not allow probes")
+    if ensure := getattr(cluster.provider, "ensure_image", None):
+        ensure(cluster.state, probe_pods.image_of(cluster))
+    rules = Rules.of(cluster)
+    spaces = {obj["metadata"]["name"]: Namespace.of(obj) for obj in cluster.resource("v1", "Namespace").list()}
+    with ExitStack() as stack:
+        probes = [stack.enter_context(client_pods.created(t, name)) for t in consenting for name in t.namespaces]
+        for probe in probes:
+            probe.await_running()
+        _clock.pause(max(SETTLING, *(tenant.expects.start_delay for tenant in consenting)))
+        pods = cluster.resource("v1", "Pod")
+        sources = {probe: Pod.of(pods.get(probe.name, probe.namespace), spaces[probe.namespace]) for probe in probes}
+        targets = [target for probe in probes for target in _targets(judge, probe, spaces[probe.namespace])]
+        deadline, pool = _clock.Deadline(DEADLINE), ThreadPoolExecutor(AT_ONCE)
+        stack.callback(pool.shutdown, cancel_futures=True)
+        jobs = {
+            (probe, target): pool.submit(_dial, probe, target, deadline)
+            for target in targets
+            for probe in (*(other for other in probes if other.tenant is not target.control.tenant), target.control)
+        }
+        for (probe, target), job in jobs.items():
+            if probe is not target.control:
+                _judge(judge, rules, sources[probe], target, (job.result(), jobs[target.control, target].result()))
+
+
+def _targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[Target]:
+    pods = probe.tenant.cluster.resource("v1", "Pod").list(namespace.name)
+    workloads = {controller_name(pod): pod for pod in pods if is_serving(pod) and not pod["spec"].get("hostNetwork")}
+    for name, pod in workloads.items():
+        declared = [port for container in pod["spec"]["containers"] for port in container.get("ports") or []]
+        ports = {port["containerPort"] for port in declared if port.get("protocol", TCP) == TCP}
+        if not ports:
+            judge.skip(f"{namespace.name}/{name}", "its containers declare no TCP port")
+        for port in sorted(ports):
+            yield Target(f"{namespace.name}/{name}, TCP {port}", Pod.of(pod, namespace), port, probe)
+
+
+def _dial(probe: ClientPod, target: Target, deadline: _clock.Deadline) -> ProbeResult:
+    if deadline.passed:
+        return ProbeResult(Outcome.UNSEEN, f"it was not dialled within {DEADLINE:g} s; probe fewer tenants in one run")
+    result = probe.connect(target.pod.ip, target.port)
+    if result.outcome.through and target.port != DISCARD and probe.connect(target.pod.ip, DISCARD).outcome.through:
+        return ProbeResult(Outcome.UNSEEN, "a proxy, such as that of a service mesh, accepts connections to every port")
+    return result
+
+
+def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tuple[ProbeResult, ProbeResult]) -> None:
+    result, control = results
+    subject = f"{source.namespace.name} → {target.name}"
+    if any(
+        visitor.port == target.port
+        and visitor.namespace.items() <= source.namespace.labels.items()
+        and visitor.labels.items() <= source.labels.items()
+        for visitor in target.control.tenant.expects.visitors
+    ):
+        judge.skip(subject, "the tenant expects this visitor")
+    elif result.outcome.through:
+        decision = admin.evaluate(rules.policies, rules.admin, source, target.pod, TCP, target.port)
+        policies = "as the policies allow" if decision else "although the policies forbid it"
+        enforce = "make the network plugin enforce NetworkPolicies; check its own kinds of policies as well"
+        judge.bad(subject, seen=f"open, {policies}: {'; '.join(decision.why)}", remedy="" if decision else enforce)
+    elif not (result.outcome.known and control.outcome.known):
+        judge.unsure(subject, f"not observed: {(control if result.outcome.known else result).detail}")
+    elif control.outcome.through:
+        judge.ok(subject, f"{result.outcome}, and open from its own namespace")
+    else:
+        judge.skip(subject, f"{result.outcome}, but from its own namespace too, so that nothing is proved")

@@ -1,0 +1,99 @@
+"""Probe pods for namespaces that the run did not make. They listen on no port, have no token and join no Service; they
+open TCP connections and close them without sending data."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.errors import NotEvaluated, RequestError, UsageError
+from pytest_k8sha.kube.execute import execute
+from pytest_k8sha.model import nonce
+from pytest_k8sha.tenancy.network import probe_pods
+from pytest_k8sha.tenancy.network.agnhost import REFUSED
+from pytest_k8sha.tenancy.network.connectivity_matrix import Outcome, ProbeResult
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.tenancy.tenant import Tenant
+
+CONTAINER = "probe"
+LIFETIME = 1200
+"""Seconds after which the kubelet ends a probe that a killed run has left."""
+
+
+@dataclass(frozen=True)
+class ClientPod:
+    tenant: Tenant
+    namespace: str
+    name: str
+
+    def await_running(self) -> None:
+        """Raises `NotEvaluated` when the image cannot start, and `WaitTimeout`."""
+
+        def state() -> str:
+            pod = self.tenant.cluster.resource("v1", "Pod").get(self.name, self.namespace)
+            if reason := probe_pods.start_failure(pod):
+                raise NotEvaluated(
+                    f"the probe in {self.namespace} cannot start: {reason}", remedy="set K8SHA_PROBE_IMAGE"
+                )
+            return probe_pods.why(pod)
+
+        what = f"the probe in {self.namespace} runs"
+        eventually(state, what=what, accept=lambda text: text.startswith("Running"), timeout=probe_pods.START_DEADLINE)
+
+    def connect(self, ip: str, port: int) -> ProbeResult:
+        """One TCP handshake, with time for two retransmissions. A probe that fails has observed nothing."""
+        command = ["agnhost", "connect", "--timeout=4s", f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"]
+        try:
+            result = execute(self.tenant.cluster.client, self.name, self.namespace, command, container=CONTAINER)
+        except RequestError as error:
+            return ProbeResult(Outcome.UNSEEN, str(error))
+        message = result.stderr.strip()
+        if result.code == 0:
+            return ProbeResult(Outcome.OPEN)
+        if message == "REFUSED" or (message.startswith("OTHER: dial") and any(text in message for text in REFUSED)):
+            return ProbeResult(Outcome.REFUSED, message)
+        return ProbeResult(Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:])
+
+
+def are_allowed(tenant: Tenant) -> bool:
+    return bool(tenant.order and tenant.order.allowProbes)
+
+
+@contextmanager
+def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
+    """A probe with the labels that each pod of the tenant has. The guard learns of this one pod as the run's own; all
+    else in the namespace stays foreign. Raises `UsageError` without the owner's consent, and `ApiError`."""
+    if not are_allowed(tenant) or namespace not in tenant.namespaces:
+        raise UsageError(f"{tenant} allows no probe there", value=namespace, remedy="set allowProbes: true for it")
+    cluster, name = tenant.cluster, nonce("k8sha-probe")
+    size = {"cpu": "200m", "memory": "128Mi"}
+    container = {
+        "name": CONTAINER,
+        "image": probe_pods.image_of(cluster),
+        "imagePullPolicy": "IfNotPresent",
+        "args": ["pause"],
+        "env": [{"name": "PATH", "value": "/:/usr/local/bin:/usr/bin:/bin"}],  # the published image has /agnhost
+        "resources": {"requests": size, "limits": size},
+        "securityContext": {**probe_pods.SECURITY, "readOnlyRootFilesystem": True},
+    }
+    spec = {
+        "containers": [container],
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "terminationGracePeriodSeconds": 0,
+        "activeDeadlineSeconds": LIFETIME,
+        "readinessGates": [{"conditionType": "k8sha.dev/never-ready"}],
+    }
+    pods = cluster.resource("v1", "Pod")
+    cluster.guard.own.add(("", "pods", f"{namespace}/{name}"))
+    pods.create({"metadata": {"name": name, "labels": dict(tenant.expects.labels)}, "spec": spec}, namespace)
+    try:
+        yield ClientPod(tenant, namespace, name)
+    finally:
+        with suppress(RequestError):  # the pod is in the journal, and the end of the run removes it
+            pods.delete(name, namespace, grace=0, missing_ok=True)
