@@ -78,6 +78,8 @@ class Environment:
         for name, cluster in self.clusters.items():
             capabilities, state = cluster.capabilities, cluster.state
             counts = {key: capabilities.counts.get(key, 0) for key in ("members", "nodes")}
+            # An API server that has just started is not in default/kubernetes yet.
+            counts["members"] = state.options.get("members", counts["members"])
             identity = {"name": name, "version": capabilities.version, "uid": capabilities.uid}
             yield {**identity, **counts, "provider": state.provider, "made": state.made, "ceiling": cluster.ceiling}
 

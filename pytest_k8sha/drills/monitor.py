@@ -117,20 +117,24 @@ class Monitor:
         rpo = loss.rpo(inject)
         # One lost write misses an RPO of 0, however close to the fault it was acknowledged.
         self.data_losses.append((rpo.at_least(0.001) if loss.lost else rpo, text))
-        return text
+        return f"up to the recovery point; {text}" if loss.lost else text
 
     def measure(self, clause: Clause) -> Measurement:
         if clause.figure == "rpo" and self.data_losses:
             value = _worst(interval for interval, _ in self.data_losses)
-            method = self.data_losses[-1][1] if self.altered else max(self.data_losses, key=lambda loss: loss[0].hi)[1]
+            method = (
+                self.data_losses[-1][1] if self.altered else max(self.data_losses[::-1], key=lambda loss: loss[0].hi)[1]
+            )
             return Measurement(value, Verdict.FAILED if self.altered else clause.judge(value), method)
         if clause.figure == "rto" and (recoveries := self.recoveries()):
             value = _worst([*(interval for _, interval in recoveries), *([UNKNOWN] if self.unrecovered else [])])
             method = " and ".join(source.name for source in self.sources)
             if self.unrecovered:
-                method += "; the service had not recovered when the drill ended the fault"
+                method += "; the drill stopped waiting before the service had recovered"
             elif self.first_failure(recoveries[0][0].start) is None:
                 method += "; none failed"
+            elif len(recoveries) > 1:
+                method += f"; longest after {max(recoveries, key=lambda recovery: recovery[1].hi)[0].name}"
             return Measurement(value, clause.judge(value), method)
         if clause.figure not in {"rto", "rpo"} and self.sources:
             source = self.sources[0]

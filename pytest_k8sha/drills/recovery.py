@@ -127,8 +127,11 @@ def steps_to_keep(drill: Drill, result: DrillResult) -> list[str]:
 
 def publish(checkpoint: Checkpoint, drill: Drill | None, progress: Progress) -> DrillResult:
     """Writes the report and the improvements from the closed record. A failure of either changes no verdict."""
+    from pytest_k8sha.reports import drill as report
+
     result = drill_record.load(checkpoint.out)[-1]
     try:
+        progress(f"report: {report.write(result, checkpoint.out)}")
         if drill and drill.spec.improvements:
             from pytest_k8sha.continuity import follow_up
 

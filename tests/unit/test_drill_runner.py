@@ -54,6 +54,7 @@ def test_tabletop(tmp_path: Path) -> None:
     assert result.verdict is Verdict.PASSED
     assert [step.answered_by for step in result.steps.values() if step.answered_at] == names
     assert [event.kind for event in result.timeline] == ["alarm", "decision"]
+    assert result.records[0].path.with_name("index.html").exists()
     assert not list((tmp_path / "state").glob("*/*"))
 
 
