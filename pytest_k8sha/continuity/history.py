@@ -53,8 +53,15 @@ def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> Hist
             files.update(file for file in path.rglob("record*.jsonl") if _mentions(file, markers))
         else:
             files.update(hash_chain.files(path))
-    records = map(hash_chain.read, sorted(files))
-    return History([record for record in records if record.lines and record.lines[0]["time"][:10] <= str(today)])
+    records = [record for record in map(hash_chain.read, sorted(files)) if record.lines]
+    originals = {record.lines[0]["time"] for record in records if not _withheld(record)}
+    records = [record for record in records if not (_withheld(record) and record.lines[0]["time"] in originals)]
+    return History([record for record in records if record.lines[0]["time"][:10] <= str(today)])
+
+
+def _withheld(record: hash_chain.RecordFile) -> bool:
+    """Whether it is the copy with pseudonyms from an evidence pack, which may lie unpacked beside its original."""
+    return "withheld" in record.lines[-1]["data"]
 
 
 def _mentions(path: Path, markers: Sequence[bytes]) -> bool:

@@ -48,8 +48,8 @@ class Readiness:
 
     @cached_property
     def latest(self) -> list[DrillResult]:
-        """The newest run of each drill on each set of clusters. A changed record is not skipped: it may have failed."""
-        runs = [run for run in self.runs if carried_out(run) or not run.intact]
+        """The newest run of each drill on each set of clusters. An earlier pass hides no later failure."""
+        runs = [run for run in self.runs if carried_out(run) or _may_have_failed(run)]
         return list({(run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)): run for run in runs}.values())
 
     @property
@@ -78,6 +78,13 @@ class Readiness:
         if objectives == {Verdict.NOT_EVALUATED}:
             return Verdict.NOT_EVALUATED
         return Verdict.PASSED if verdicts == {Verdict.PASSED} else Verdict.INCONCLUSIVE
+
+
+def _may_have_failed(run: DrillResult) -> bool:
+    """Its record was changed, or it was killed after a failure."""
+    verdicts = {objective.verdict for objective in run.objectives.values()}
+    verdicts |= {step.verdict for step in run.steps.values() if step.phase != "before"}
+    return Verdict.FAILED in verdicts or not run.intact
 
 
 def of(files: Files, runs: Sequence[DrillResult], today: date) -> list[Readiness]:

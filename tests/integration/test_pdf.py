@@ -61,3 +61,12 @@ def test_printing_loads_nothing_and_runs_no_script() -> None:
         )
         assert pdf.page_count(pdf.render(page)) == 1
         assert select.select([server], [], [], 0)[0] == []
+
+
+def test_the_continuity_plan_is_one_pdf(tmp_path: Path) -> None:
+    """The plan, three runbooks and the improvements each begin a page."""
+    examples = Path(__file__).parents[2] / "fixtures" / "continuity"
+    options = ["--records", str(tmp_path), "--out", str(tmp_path), "--on", "2026-03-01", "--pdf"]
+    outcome = CliRunner().invoke(app, ["bcp", "render", str(examples), *options])
+    assert outcome.exit_code == 0, outcome.output
+    assert 5 <= pdf.page_count((tmp_path / "plan.pdf").read_bytes()) <= 8

@@ -16,6 +16,7 @@ from click.testing import CliRunner, Result
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.continuity import files, history, readiness
+from pytest_k8sha.safety.hash_chain import Record
 from tests.unit.drill_sample import write_drill
 from tests.webhook import webhook
 
@@ -139,6 +140,8 @@ def test_a_pass_elsewhere_or_an_edit_hides_no_failure() -> None:
     drill("2026-02-11", clusters=("laptop",))
     drill("2026-02-12", name="lost-pod")
     assert verdict_of_shop() == "failed"
+    failed.write_text("".join(failed.read_text().splitlines(keepends=True)[:-2]))  # killed before its verdict
+    assert verdict_of_shop() == "inconclusive"
     edit(failed, '"failed"', '"passed"')
     assert verdict_of_shop() == "inconclusive"
 
@@ -174,6 +177,14 @@ def test_the_examples_in_a_virtual_environment_are_not_read() -> None:
     edit("schedule.yaml", FAILOVER, "Lost Quorum")
     drill("2026-02-10", scheduled="")
     assert statuses() == [("done", "passed"), ("planned", None)]
+
+
+def test_a_withheld_copy_yields_to_its_original() -> None:
+    """An evidence pack was unpacked among the records."""
+    original = drill("2026-02-10")
+    with Record(Path(shutil.copy(original, "k8sha-out/record.jsonl"))) as copy:
+        copy.append("note", {"withheld": {}})
+    assert [record.path for record in history.load([], date(2026, 3, 1)).records] == [original]
 
 
 def test_users_text_stays_text() -> None:
