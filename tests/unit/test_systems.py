@@ -32,8 +32,16 @@ KUBERNETES = re.compile(r"(^|\.)(k8s|kubernetes)\.io$")
 OWN = re.compile(r"(^|\.)(k8sha\.dev|example\.com|kwok\.x-k8s\.io|kind\.x-k8s\.io)$")
 """The project's own, examples, and what its own clusters are made of."""
 
-HOSTS = {"docker.io", "index.docker.io", "go.etcd.io", "yaml.org"}
-"""Addresses of programs and images."""
+HOSTS = {
+    "docker.io",
+    "index.docker.io",
+    "go.etcd.io",
+    "yaml.org",
+    "hooks.slack.com",
+    "oapi.dingtalk.com",
+    "qyapi.weixin.qq.com",
+}
+"""Addresses of programs, images and webhooks."""
 
 NAMES_ALONE = {"backup/velero/external_effects.py", "checks/rights.py", "lint/manifest_set.py"}
 """They list kinds that a trial restore leaves out, that a role covers, and that make other objects; none reads them."""
