@@ -14,6 +14,8 @@ from pytest_k8sha.errors import ApiError, EnvironmentFailure, NotEvaluated, Usag
 from pytest_k8sha.fleet.capabilities import Capabilities, probe
 from pytest_k8sha.fleet.faults import journalled
 from pytest_k8sha.fleet.journalled_storage import JournalledStorage
+from pytest_k8sha.fleet.resilience_verbs import ResilienceVerbs
+from pytest_k8sha.fleet.setup_verbs import SetupVerbs
 from pytest_k8sha.kube import kubeconfig
 from pytest_k8sha.kube.client import Client
 from pytest_k8sha.kube.list_cache import Snapshot
@@ -21,7 +23,6 @@ from pytest_k8sha.kube.retries import Retries
 from pytest_k8sha.kubectl.images import replaced
 from pytest_k8sha.kubectl.node_images import NodeImages
 from pytest_k8sha.kubectl.sources import read
-from pytest_k8sha.kubectl.verbs import Verbs
 from pytest_k8sha.model import METADATA_SERVICE, NOWHERE, Impact, Run, nonce
 from pytest_k8sha.safety.guard import Guard
 
@@ -46,7 +47,7 @@ NAMESPACE_DEADLINE = 120.0
 whose pods take their 30 s is gone after 32 s at the earliest."""
 
 
-class Cluster(Verbs):
+class Cluster(ResilienceVerbs, SetupVerbs):
     """A cluster of the fleet, used as its administrator; `user` and `service_account` give other identities.
 
     Everything is read when first used. With ``ends`` it ends with the run and takes along what is in it: the journal
@@ -285,6 +286,8 @@ class Cluster(Verbs):
             if target.kind.namespaced and not where and self.test_namespace:
                 where = self.namespace
             applied.append(target.apply(manifest, where))
+            if where and self.note_namespace:
+                self.note_namespace(where)
         self.snapshot.forget()
         return applied
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.resources import Object
 
     Judgement = tuple[bool, str]
-    """Whether it is so, and the state in phrase."""
+    """Whether it is so, and the state in words."""
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

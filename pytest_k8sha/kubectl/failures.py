@@ -1,4 +1,4 @@
-"""Why the pods of a workload do not start, in the part of Kubernetes, and how soon that is certain."""
+"""Why the pods of a workload do not start, in the words of Kubernetes, and how soon that is certain."""
 
 from __future__ import annotations
 

@@ -30,8 +30,8 @@ class PortForward:
     """Listens on ``port`` of 127.0.0.1 (0: a free one) while the context lasts. ``connect`` opens a connection to a
     pod; each connection of a caller gets one of its own."""
 
-    def __init__(self, connect: Callable[[], Forward], port: int = 0) -> None:
-        self._connect = connect
+    def __init__(self, connect: Callable[[], Forward], port: int = 0, *, patience: float | None = None) -> None:
+        self._connect, self._patience = connect, PATIENCE if patience is None else patience
         self._listener = socket.create_server((HOST, port))
         self.port: int = self._listener.getsockname()[1]
         self._open: set[socket.socket] = set()
@@ -59,13 +59,18 @@ class PortForward:
             self._open.add(caller)
             threading.Thread(target=self._serve, args=(caller,), name=f"k8sha-forward-{self.port}", daemon=True).start()
 
+    def _greet(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:  # noqa: ARG002 - a proxy reads it
+        """Where a new connection leads, and the bytes of it that were read already."""
+        return self._connect, b""
+
     def _serve(self, caller: socket.socket) -> None:
         """Carries one connection, by a second pod where the first refuses it."""
-        deadline, sent = _clock.Deadline(PATIENCE), bytearray()
         try:
+            connect, received = self._greet(caller)
+            deadline, sent = _clock.Deadline(self._patience), bytearray(received)
             while not self._closed.is_set():
                 try:
-                    with self._connect() as forward:
+                    with connect() as forward:
                         if self._carry(caller, forward, sent):
                             return
                 except K8shaError:
@@ -73,6 +78,8 @@ class PortForward:
                 if deadline.passed:
                     return
                 _clock.pause(_AGAIN)
+        except OSError:
+            return  # the caller has hung up
         finally:
             self._open.discard(caller)
             caller.close()

@@ -37,7 +37,7 @@ class ObjectName:
             return cls(client, f"{ref.kind}.{version}" if slash else ref.kind, ref.name, ref.namespace or namespace)
         kind, slash, name = reference.partition("/")
         if not (kind and slash and name) or "/" in name:
-            raise UsageError("an object is target TYPE/NAME", value=reference, remedy="such as deployment/shop")
+            raise UsageError("an object is named as TYPE/NAME", value=reference, remedy="such as deployment/shop")
         return cls(client, kind, name, namespace)
 
     def __str__(self) -> str:
@@ -45,7 +45,7 @@ class ObjectName:
 
     @property
     def qualified(self) -> bool:
-        """Whether the kind is target with its group: it may then come with a CustomResourceDefinition."""
+        """Whether the kind is written with its group: it may then come with a CustomResourceDefinition."""
         return "." in self.kind
 
     @property

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha import _clock
@@ -12,6 +13,7 @@ from pytest_k8sha.kube.execute import execute
 from pytest_k8sha.kube.forward import Forward
 from pytest_k8sha.kubectl import command as kubectl
 from pytest_k8sha.kubectl import conditions, container_logs
+from pytest_k8sha.kubectl.http_proxy import HttpProxy
 from pytest_k8sha.kubectl.pods import pods_of
 from pytest_k8sha.kubectl.port_forward import HOST, PortForward
 from pytest_k8sha.kubectl.ports import endpoint, is_running
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.execute import Executed
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.kubectl.node_images import NodeImages
+    from pytest_k8sha.safety.guard import Guard
 
     Reference = str | Mapping[str, Any]
     """``deployment/shop``, or the object itself."""
@@ -48,8 +51,11 @@ class Verbs:
     it is meant in the test's own. Errors are those of the client; what a wait raises says what stands in the way."""
 
     ceiling: Impact
+    guard: Guard
     test_namespace: Callable[[], str] | None = None
     """Gives the namespace of the running test, which is made when it is first asked for."""
+    note_namespace: Callable[[str], None] | None = None
+    """Takes each namespace of the run that a verb is used in, and any other that objects are applied to."""
 
     if TYPE_CHECKING:
 
@@ -77,11 +83,15 @@ class Verbs:
 
     def _target(self, reference: Reference, namespace: str) -> ObjectName:
         target = ObjectName.parse(self.client, reference, namespace)
-        if target.namespace or not target.namespaced:
-            return target
-        return ObjectName.parse(self.client, reference, self.namespace)
+        if not target.namespace and target.namespaced:
+            target = ObjectName.parse(self.client, reference, self.namespace)
+        candidate = target.namespace in self.guard.namespaces or target.namespace.startswith("k8sha-")  # any worker's
+        if self.note_namespace and candidate and self.guard.owns(target.namespace):
+            self.note_namespace(target.namespace)
+        return target
 
-    def _with_pods(self, verb: str) -> None:
+    def require_real_pods(self, verb: str) -> None:
+        """Raises `NodesSimulated` where no pod runs."""
         if self.capabilities.missing(["nodes:real"]):
             raise NodesSimulated(
                 f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated",
@@ -149,7 +159,7 @@ class Verbs:
     ) -> Executed:
         """Runs a command in a pod of the object, and returns ``code``, ``stdout`` and ``stderr``. A text is split into
         words as a shell does it; no shell runs."""
-        self._with_pods("execute")
+        self.require_real_pods("execute")
         pod = self._running(self._target(reference, namespace))
         argv = shlex.split(command) if isinstance(command, str) else command
         meta = pod["metadata"]
@@ -169,7 +179,7 @@ class Verbs:
     ) -> str:
         """What the containers of an object's pods wrote, one pod after the other: the last ``tail`` lines of each, of
         the last ``since`` seconds. ``previous`` is what they wrote before their last restart."""
-        self._with_pods("logs")
+        self.require_real_pods("logs")
         obj = self._target(reference, namespace).get()
         query = {"tailLines": tail, "sinceSeconds": since and max(1, round(since)), "previous": previous or None}
         return "".join(
@@ -207,16 +217,29 @@ class Verbs:
         It waits for a pod that runs. When that one is replaced, new connections lead to another. A Service's port leads
         where the Service says; without ``port`` it is the first that is declared.
         """
-        self._with_pods("forward")
+        self.require_real_pods("forward")
         target = self._target(reference, namespace)
         self._running(target, timeout)
+        return _forwarded(partial(PortForward, self._connector(target, port), local_port), scheme)
+
+    def proxy(
+        self, reference: Reference, namespace: str = "", *, timeout: float = START
+    ) -> AbstractContextManager[str]:
+        """``with cluster.proxy("service/traefik") as proxy:`` - the URL of an HTTP proxy that leads every host name to
+        this Service, at the port of the requested URL. A client asks an Ingress by its real name through it."""
+        self.require_real_pods("proxy")
+        target = self._target(reference, namespace)
+        self._running(target, timeout)
+        return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
+
+    def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
         endpoint(self.client, target.get(), port)  # a wrong port is told before anything is sent
 
         def connect() -> Forward:
             pod, number = endpoint(self.client, target.get(), port)
             return Forward(self.client, pod["metadata"]["name"], pod["metadata"]["namespace"], number, lanes=1)
 
-        return _forwarded(connect, local_port, scheme)
+        return connect
 
     def scale(self, reference: Reference, replicas: int, namespace: str = "", *, timeout: float = START) -> None:
         """Sets the number of replicas, and waits until all are there. With ``timeout=0`` it does not wait."""
@@ -254,8 +277,8 @@ class Verbs:
 
 
 @contextmanager
-def _forwarded(connect: Callable[[], Forward], port: int, scheme: str) -> Iterator[str]:
-    with PortForward(connect, port) as listening:
+def _forwarded(listen: Callable[[], PortForward], scheme: str) -> Iterator[str]:
+    with listen() as listening:
         yield f"{scheme}://{HOST}:{listening.port}"
 
 

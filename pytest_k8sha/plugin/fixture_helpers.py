@@ -40,8 +40,8 @@ def fresh_namespace(session: Session, cluster: Cluster, item: Any) -> Iterator[s
             f"needs a namespace of its own, and cluster {cluster.name} may be used up to {cluster.ceiling}"
         )
     name = cluster.create_namespace("k8sha-test")
-    case = case_of(item)
-    if case:
+    case = case_of(item) if item else None
+    if case and case.cluster in {"", cluster.name}:
         case.namespaces.append(name)
     yield name
     try:
@@ -83,7 +83,9 @@ class Applier:
         images: Mapping[str, str] | None = None,
         **values: Any,
     ) -> list[Object]:
-        """As `pytest_k8sha.Cluster.apply`; relative paths count from the test file. Raises `FileProblems` before
+        """As `pytest_k8sha.Cluster.apply`; relative paths count from the test file, else from the rootdir.
+
+        Raises `FileProblems` before
         anything is sent, `ApiError` for the first object that the server refuses, `NotEvaluated` when the ceiling is
         too low."""
         if isinstance(images, str):  # the value of a placeholder with this name
@@ -94,12 +96,12 @@ class Applier:
         def own_namespace() -> str:
             return namespace or str(self._request.getfixturevalue("namespace"))
 
-        folders = [self._request.path.parent, caller]
+        folders = [self._request.path.parent, caller, self._request.config.rootpath]
         objects = manifests.in_order(read(what, folders=folders, namespace=own_namespace, values=values))
         for manifest in replaced(objects, images) if images else objects:
             where = namespace or manifest["metadata"].get("namespace", "")
             if not where and self._namespaced(manifest):
-                where = self._request.getfixturevalue("namespace")
+                where = own_namespace()
             try:
                 applied = self._cluster.apply([manifest], where)
             except ImpactRefused as error:
@@ -173,10 +175,18 @@ def examine(session: Session, case: Case) -> diagnostics.Diagnosis | None:
         return None
 
 
+def examine_fleet(session: Session, case: Case) -> dict[str, diagnostics.Diagnosis]:
+    """As `examine`, for each cluster that a test of the whole fleet has used."""
+    alive = [name for name in case.used if name in session.fleet and not session.dead(name)]
+    return {name: diagnostics.collect(session.fleet[name], case.namespaces_on(name)) for name in alive}
+
+
 def _namespaces(case: Case | None) -> list[str]:
     if case is None:
         return []
-    return list(dict.fromkeys([*case.namespaces, *(name for t in _tenants(case) for name in t.namespaces)]))
+    return list(
+        dict.fromkeys([*case.namespaces_on(case.cluster), *(name for t in _tenants(case) for name in t.namespaces)])
+    )
 
 
 def _tenants(case: Case) -> list[Tenant]:

@@ -49,11 +49,17 @@ class Case:
     judge: Judge = field(default_factory=Judge)
     namespaces: list[str] = field(default_factory=list)
     """Namespaces that the test uses, for the diagnostics."""
+    used: dict[str, dict[str, None]] = field(default_factory=dict)
+    """The namespaces that the verbs of each cluster were used in, as ordered sets."""
     started: str = ""
     duration: float = 0.0
     concluded: bool = False
     broken: str = ""
     """How the first attempt that failed did so, where the item is run again, as by pytest-rerunfailures."""
+
+    def namespaces_on(self, cluster: str) -> list[str]:
+        """The namespaces of the test on one cluster."""
+        return list(dict.fromkeys([*(self.namespaces if cluster == self.cluster else ()), *self.used.get(cluster, ())]))
 
     def describe(self) -> dict[str, Any]:
         """The part of a result that is known before the test runs (see the record)."""

@@ -26,7 +26,7 @@ def register(session: Session) -> None:
     manager.register(Signals(session), "k8sha-signals")
     manager.register(Verdicts(session), "k8sha-verdicts")
     namespaces = TestNamespaces(session)
-    session.test_namespace = namespaces.of
+    session.attach = namespaces.attach
     manager.register(namespaces, "k8sha-namespaces")
     if session.role == "worker":
         from pytest_k8sha.plugin.cluster_locks import ClusterLocks

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from functools import cached_property, partial
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -70,8 +70,8 @@ class Session:
         """What the record says at its end besides."""
         self.told: set[str] = set()
         """Clusters that cannot be used, and of which a test of this process said so."""
-        self.test_namespace: Callable[[Cluster], str] | None = None
-        """Gives the namespace on a cluster that a test means without naming it."""
+        self.attach: Callable[[Cluster], None] | None = None
+        """Connects the verbs of a cluster with whichever test is running."""
         self.begun = False
         """Whether this process made the run's folder or joined it."""
         self._secrets: set[str] = set()
@@ -235,9 +235,9 @@ class Session:
     def fleet(self) -> Fleet:
         """The fleet of the run, made now if it is not there yet. A cluster that could not be made is in ``broken``."""
         fleet = self._provisioner.fleet(self)
-        if self.test_namespace:
+        if self.attach:
             for cluster in fleet.values():
-                cluster.test_namespace = partial(self.test_namespace, cluster)
+                self.attach(cluster)
         return fleet
 
     @cached_property

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -9,12 +10,14 @@ import pytest
 
 from pytest_k8sha.errors import UsageError
 from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.plugin.running_test import ClusterInTest
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
+    from pytest_k8sha.resilience.traffic import Traffic
 
 
 class TestNamespaces:
@@ -27,6 +30,14 @@ class TestNamespaces:
         self._item: Any = None
         self._making: list[pytest.FixtureRequest] = []
         self._made: dict[tuple[int, str], str] = {}
+        self._traffic: list[Traffic] = []
+        self._lock = threading.RLock()
+
+    def attach(self, cluster: Cluster) -> None:
+        """Connects the verbs of the cluster with whichever test is running."""
+        cluster.test_namespace = partial(self.of, cluster)
+        cluster.running_test = test = ClusterInTest(self.session, cluster, lambda: self._item, self._traffic)
+        cluster.note_namespace = test.note_namespace
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self._item = item
@@ -49,6 +60,10 @@ class TestNamespaces:
 
     def of(self, cluster: Cluster) -> str:
         """Raises `UsageError` outside of tests, and `NotEvaluated` where the cluster may have none."""
+        with self._lock:  # an async test calls verbs in several threads
+            return self._of(cluster)
+
+    def _of(self, cluster: Cluster) -> str:
         request = self._making[-1] if self._making else getattr(self._item, "_request", None)
         if request is None:
             raise UsageError("no test is running whose namespace is meant", remedy="give namespace=…")

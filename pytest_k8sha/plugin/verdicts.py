@@ -76,22 +76,7 @@ class Verdicts:
             if cluster.only_read and _is_bundled(case):
                 cluster.retries.enabled = True
                 self._retrying.append(cluster.retries)
-            if needs.impact and needs.impact > cluster.ceiling:
-                raise NotEvaluated(
-                    f"has the impact {needs.impact}, and cluster {name} may be used up to {cluster.ceiling}",
-                    remedy=f"name the cluster with ceiling={needs.impact}"
-                    + ("" if cluster.state.made else " and its uid"),
-                )
-            if needs.requires:
-                undecided = cluster.capabilities.undecided(needs.requires)
-                missing = cluster.capabilities.missing(n for n in needs.requires if n not in undecided)
-                if missing:
-                    raise NotEvaluated(f"cluster {name}: " + "; ".join(missing), remedy=remedy(needs.requires))
-                if undecided:
-                    raise Inconclusive(f"cluster {name}: " + "; ".join(cluster.capabilities.missing(undecided)))
-            unpromised = session.unpromised(name, needs.promises) if needs.promises else []
-            if unpromised:
-                raise NotEvaluated(f"cluster {name}: " + "; ".join(unpromised))
+            demand_of_cluster(session, name, needs)
 
     # pytest sees no hook whose name does not begin with its own.
     @pytest.hookimpl(wrapper=True, specname="pytest_runtest_setup")
@@ -174,7 +159,7 @@ class Verdicts:
                 **({"unfinished": case.judge.unfinished(error)} if case.judged and verdict is Verdict.FAILED else {}),
             }
         )
-        of_interest = case.judged or (case.namespaces and call.when == "call")
+        of_interest = case.judged or ((case.namespaces or case.used) and call.when == "call")
         if of_interest and verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE} and not hasattr(report, "wasxfail"):
             self._diagnose(case, data, report, explained=isinstance(error, (WaitFailed, WaitTimeout)))
         data = self.session.redact(data)
@@ -210,8 +195,12 @@ class Verdicts:
     def _diagnose(self, case: Case, data: dict[str, Any], report: pytest.TestReport, *, explained: bool) -> None:
         """Keeps the state of the cluster with the result, and shows what stands out unless the error has ``explained``
         it. To an ordinary test, which has no findings, the logs matter as much."""
-        from pytest_k8sha.plugin.fixture_helpers import examine
+        from pytest_k8sha.plugin.fixture_helpers import examine, examine_fleet
 
+        for name, state in examine_fleet(self.session, case).items() if case.everywhere else ():
+            data.setdefault("diagnostics", {}).update({f"{name}: {title}": rows for title, rows in state.data.items()})
+            if state.with_log and not explained:
+                report.sections.append((f"k8sha: what stands out on cluster {name}", state.with_log))
         if not case.cluster or not self.session.begun or self.session.dead(case.cluster):
             return
         diagnostics = examine(self.session, case)
@@ -242,6 +231,26 @@ class Verdicts:
         if noted:
             before = getattr(report, "k8sha_teardown", [])
             report.k8sha_teardown = [*before, *self.session.redact(plain(noted))]  # type: ignore[attr-defined]
+
+
+def demand_of_cluster(session: Session, name: str, needs: Needs) -> None:
+    """Raises `NotEvaluated` where the cluster lacks what a test needs, and `Inconclusive` where that is unknown."""
+    cluster = session.cluster(name)
+    if needs.impact and needs.impact > cluster.ceiling:
+        raise NotEvaluated(
+            f"has the impact {needs.impact}, and cluster {name} may be used up to {cluster.ceiling}",
+            remedy=f"name the cluster with ceiling={needs.impact}" + ("" if cluster.state.made else " and its uid"),
+        )
+    if needs.requires:
+        undecided = cluster.capabilities.undecided(needs.requires)
+        missing = cluster.capabilities.missing(n for n in needs.requires if n not in undecided)
+        if missing:
+            raise NotEvaluated(f"cluster {name}: " + "; ".join(missing), remedy=remedy(needs.requires))
+        if undecided:
+            raise Inconclusive(f"cluster {name}: " + "; ".join(cluster.capabilities.missing(undecided)))
+    unpromised = session.unpromised(name, needs.promises) if needs.promises else []
+    if unpromised:
+        raise NotEvaluated(f"cluster {name}: " + "; ".join(unpromised))
 
 
 def unfit_for(session: Session, needs: Needs) -> NotEvaluated | None:

@@ -26,6 +26,7 @@ from pytest_k8sha import _clock, _process
 from pytest_k8sha.probes.keepalive import Held
 from pytest_k8sha.probes.protocols import Names, Port, Result, Web, failure
 from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.probes.standby import WithStandby
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -52,6 +53,8 @@ def asker(order: Mapping[str, Any]) -> Asker:
         from pytest_k8sha.probes.pod_client import PodProbeClient  # as above
 
         return PodProbeClient(order)
+    if order.get("standby"):
+        return WithStandby(order)
     if order.get("held"):
         return Held(order)
     return kinds[order["kind"]](order)

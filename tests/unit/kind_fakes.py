@@ -33,6 +33,7 @@ case "$1 $2" in
     echo ']' ;;
   "rm -f") shift 3; for name in "$@"; do grep -qs "$name" stuck || rm -f "$name"; done ;;
   "kill "*) echo exited > "$2"; echo "did not receive an exit event" >&2; exit 1 ;;
+  "images "*) echo v1.34.3; echo v1.34.10; echo v1.35.1 ;;
   "volume ls") ;;
   *) echo "unexpected: $*" >&2; exit 64 ;;
 esac

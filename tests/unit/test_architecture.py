@@ -14,6 +14,7 @@ LAYERS = [
     ["drills"],
     ["nightly"],
     ["evidence", "reports"],
+    ["resilience"],
     ["suites"],
     ["lint", "failover", "federation", "backup", "continuity", "chaos", "probes", "tenancy", "workloads"],
     ["checks", "fleet", "kubectl", "providers"],

@@ -16,7 +16,7 @@ from pytest_k8sha.fleet.recover import recover
 from pytest_k8sha.fleet.run import RunFolder
 from pytest_k8sha.fleet.spec import from_options
 from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.kind import frozen_cgroups, preflight, provider
+from pytest_k8sha.providers.kind import frozen_cgroups, node_image, preflight, provider
 from pytest_k8sha.providers.kind.engine import Engine
 from pytest_k8sha.providers.kind.faults import KindFaults
 from pytest_k8sha.providers.kind.provider import MARK_FILE, KindProvider
@@ -305,3 +305,28 @@ def test_frozen_groups_of_a_container_are_thawed(tmp_path: Path) -> None:
     now = {path: (tmp_path / path / frozen_cgroups.STATE).read_text() for path in states}
     assert now == {**states, f"docker/{name}/a": "THAWED"}
     assert frozen_cgroups.thaw(name, tmp_path / "none") == []
+
+
+@pytest.mark.parametrize(
+    ("output", "remedy"),
+    [
+        ('ERROR: failed to pull image "kindest/node:v1.99.0"', "check the name of the node image"),
+        ("kubelet is configured to not run on a host using cgroup v1", "use cgroup v2"),
+        ("ERROR: failed to init node with kubeadm", "read the logs"),
+    ],
+)
+def test_the_remedy_of_a_failed_start_is_that_of_its_cause(
+    fakes: Fakes, tmp_path: Path, output: str, remedy: str
+) -> None:
+    """On a machine with cgroup v1, that is blamed only when the kubelet does."""
+    (fakes.folder / "info").write_text('{"CgroupVersion": "1"}')
+    fakes.switch("fails", output)
+    with pytest.raises(StartFailed, match=f"remedy: {remedy}"):
+        KindProvider().create(kind_fakes.order(tmp_path))
+
+
+@pytest.mark.usefixtures("fakes")
+@pytest.mark.parametrize(("version", "tag"), [("1.34", "v1.34.10"), ("v1.34.2", "v1.34.2"), ("1.33", "v1.33.0")])
+def test_a_version_names_the_node_image(version: str, tag: str) -> None:
+    """A minor version is the newest patch that the engine has, else the first."""
+    assert node_image.for_version(Engine("docker"), version) == f"kindest/node:{tag}"

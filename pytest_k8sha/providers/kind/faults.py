@@ -67,6 +67,10 @@ class KindFaults:
     def resume_heartbeat(self, node: str) -> None:
         self._up(self._node(node, self._nodes()))
 
+    def freeze_nodes(self) -> None:
+        """Pauses every node container until `heal`. Unlike stopped ones, they keep their addresses."""
+        self._engine.run("pause", *(node.name for node in self._nodes() if node.running))
+
     def stop_kubelet(self, node: str) -> None:
         self._inside.stop_kubelet(self._node(node, self._nodes()).name)
 

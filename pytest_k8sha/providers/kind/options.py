@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
+from pydantic import BaseModel, ConfigDict, Field, field_validator, model_serializer, model_validator
 
 PROBE_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"
 """The agnhost of Kubernetes 1.36 (kubernetes/test/utils/image/manifest.go)."""
@@ -36,6 +36,12 @@ class KindOptions(BaseModel):
     zones: int = Field(3, ge=0, le=20, description="zones that the nodes are labelled with; 0 for none")
     tainted: bool = Field(False, description="whether the control plane's node refuses ordinary pods")  # noqa: FBT003
     image: str = Field("", description="the node image (default: kind's own)")
+    kubernetes: str = Field(
+        "", pattern=r"^(v?1\.\d+(\.\d+)?)?$", description="a version such as 1.34 or 1.34.3, instead of an image"
+    )
+    subnet: int = Field(
+        0, ge=0, le=7, description="the range of pod addresses; clusters to connect need different ones"
+    )
     config: str = Field("", description="a file with kind's own configuration, instead of nodes, zones and tainted")
     engine: Literal["", "docker", "podman", "nerdctl"] = Field(
         "", description="the container engine (default: KIND_EXPERIMENTAL_PROVIDER, else the first that answers)"
@@ -56,12 +62,19 @@ class KindOptions(BaseModel):
 
     @model_validator(mode="after")
     def _one_or_the_other(self) -> KindOptions:
-        conflicting = self.model_fields_set & {"nodes", "zones", "tainted"} if self.config else set()
+        conflicting = self.model_fields_set & {"nodes", "zones", "tainted", "subnet"} if self.config else set()
         if conflicting:
             raise ValueError(f"config says what {', '.join(sorted(conflicting))} would say: give one of them")
+        if self.image and self.kubernetes:
+            raise ValueError("image decides the version that kubernetes would: give one of them")
         if self.tainted and self.nodes == 1:
             raise ValueError("a single node cannot refuse ordinary pods: give more nodes, or leave tainted out")
         return self
+
+    @model_serializer(mode="wrap")
+    def _stored(self, serialize: Any) -> dict[str, Any]:
+        """A kept cluster is reused when its stored options are equal, and those of version 0.1.0 lack these keys."""
+        return {key: value for key, value in serialize(self).items() if value or key not in {"kubernetes", "subnet"}}
 
     def configuration(self) -> str:
         """The configuration that kind reads, for a cluster without a file of its own (JSON is YAML).
@@ -78,4 +91,7 @@ class KindOptions(BaseModel):
         if not self.tainted and self.nodes > 1:  # a single node's taint is removed by kind, which wants to find it
             patch = {"kind": "InitConfiguration", "nodeRegistration": {"taints": []}}
             nodes[0]["kubeadmConfigPatches"].append(json.dumps(patch))
-        return json.dumps({"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": nodes}, indent=1)
+        cluster: dict[str, Any] = {"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": nodes}
+        if self.subnet:  # nodes take a /24 each from the start, so those of kind's own 10.244.0.0/16 stay below
+            cluster["networking"] = {"podSubnet": f"10.244.{32 * self.subnet}.0/19"}
+        return json.dumps(cluster, indent=1)

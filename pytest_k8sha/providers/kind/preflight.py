@@ -5,11 +5,14 @@ from __future__ import annotations
 import shutil
 import sys
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.errors import EnvironmentFailure, K8shaError
 from pytest_k8sha.providers.kind import command
 from pytest_k8sha.providers.kind.engine import Engine
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 INOTIFY = {"max_user_watches": 524288, "max_user_instances": 512}
 """What several clusters need (https://kind.sigs.k8s.io/docs/user/known-issues/#pod-errors-due-to-too-many-open-files)."""
@@ -58,6 +61,17 @@ def demand(engine: str = "") -> list[Need]:
             remedy="; ".join(need.remedy for need in missing),
         )
     return [need for need in needs if not need.ok]
+
+
+def start_remedy(error: str, logs: Iterable[str], doubts: Iterable[Need]) -> str:
+    """For a start that failed. A doubt of the preflight is the remedy only where the logs have its symptom."""
+    if "failed to pull image" in error:
+        return "check the name of the node image, and that the engine reaches its registry; image=… names another"
+    text = "\n".join([error, *logs]).lower()
+    symptoms = {"cgroup version": "not run on a host using cgroup v1"}
+    symptoms |= {f"fs.inotify.{name}": "too many open files" for name in INOTIFY}
+    remedies = [need.remedy for need in doubts if need.what in symptoms and symptoms[need.what] in text]
+    return "; ".join(remedies) or "read the logs below; `k8sha doctor` looks at what kind needs"
 
 
 def _command() -> Need:

@@ -20,15 +20,14 @@ from pytest_k8sha.errors import (
 )
 from pytest_k8sha.model import Impact
 from pytest_k8sha.providers.base import STATE_FILE, ClusterState, Provider
-from pytest_k8sha.providers.kind import command
+from pytest_k8sha.providers.kind import command, node_image
 from pytest_k8sha.providers.kind.command import Kind
 from pytest_k8sha.providers.kind.engine import CLUSTER_LABEL, CONTROL_PLANE, ENGINES, Engine
 from pytest_k8sha.providers.kind.faults import KindFaults
 from pytest_k8sha.providers.kind.images import Images
 from pytest_k8sha.providers.kind.logs import Logs
 from pytest_k8sha.providers.kind.options import KindOptions
-from pytest_k8sha.providers.kind.preflight import demand
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.providers.kind.preflight import Need, demand, start_remedy
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -79,7 +78,7 @@ class KindProvider(Provider):
             return self._adopt(request, options, engine, request.argument)
         for need in doubts:
             request.progress(f"note: {need.what} is {need.detail} ({need.remedy})")
-        return self._make(request, options, engine, "; ".join(need.remedy for need in doubts))
+        return self._make(request, options, engine, doubts)
 
     def delete(self, state: ClusterState) -> None:
         """Removes a cluster that this project made, also one that is half made; idempotent.
@@ -179,7 +178,7 @@ class KindProvider(Provider):
 
     # --- a new one -----------------------------------------------------------------------------------------------
 
-    def _make(self, request: Request, options: KindOptions, engine: Engine, doubts: str) -> ClusterState:
+    def _make(self, request: Request, options: KindOptions, engine: Engine, doubts: list[Need]) -> ClusterState:
         clock = _clock.Deadline(options.start_timeout)
         cluster = f"k8sha-{request.name[:_NAME_PART].rstrip('-')}-{secrets.token_hex(4)}"
         kind, logs = Kind(engine), Logs(request.place, cluster)
@@ -213,7 +212,7 @@ class KindProvider(Provider):
                 raise StartFailed(
                     f"the cluster {request.name} did not start: {error}",
                     logs=tails,
-                    remedy=doubts or "read the logs below; `k8sha doctor` looks at what kind needs",
+                    remedy=start_remedy(str(error), tails.values(), doubts),
                 ) from error
             raise
         return state
@@ -241,7 +240,7 @@ class KindProvider(Provider):
                     cluster,
                     kubeconfig=kubeconfig,
                     config=request.place / "kind.yaml",
-                    image=options.image or Settings.from_environment().node_image or "",
+                    image=node_image.chosen(kind.engine, options),
                     log=Logs(request.place, cluster).created,
                     timeout=clock.left,
                 )

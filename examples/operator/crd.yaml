@@ -1,0 +1,24 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: banners.example.com}
+spec:
+  group: example.com
+  scope: Namespaced
+  names: {kind: Banner, plural: banners}
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources: {status: {}}
+    schema:
+      openAPIV3Schema:
+        type: object
+        required: [spec]
+        properties:
+          spec:
+            type: object
+            required: [text]
+            properties: {text: {type: string, maxLength: 80}}
+          status:
+            type: object
+            properties: {observedGeneration: {type: integer}}

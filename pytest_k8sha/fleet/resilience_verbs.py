@@ -1,0 +1,167 @@
+"""The verbs of a cluster that ask whether a service survives: traffic, faults, checks.
+
+Probes, experiments and suites are built on `Cluster`, so the plugin hands them in as a `RunningTest`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Protocol, Self
+
+from pytest_k8sha.errors import UsageError
+from pytest_k8sha.kubectl.verbs import START, Verbs
+
+if TYPE_CHECKING:
+    from collections import Counter
+    from collections.abc import Mapping
+    from contextlib import AbstractContextManager
+    from pathlib import Path
+
+    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.kubectl.verbs import Reference
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+class Users(Protocol):
+    """What the requests of `traffic` met. Times are the upper ends of their error bars, in seconds."""
+
+    @property
+    def sent(self) -> int:
+        """The number of requests."""
+
+    @property
+    def failed(self) -> int:
+        """Those that got no answer in time, no status of 2xx, or not the expected text."""
+
+    @property
+    def downtime(self) -> float:
+        """The sum of all times without a success."""
+
+    @property
+    def recovery(self) -> float:
+        """From a fault until requests succeeded for good; infinite when they never did."""
+
+    @property
+    def answered_by(self) -> Counter[str]:
+        """With a standby: the successes by the name of their cluster."""
+
+    def latency(self, share: float = 0.99) -> float:
+        """The time within which this share of the requests was answered."""
+
+
+@dataclass(frozen=True)
+class TrafficSpec:
+    """The arguments of `ResilienceVerbs.traffic`."""
+
+    target: Any
+    path: str
+    namespace: str
+    port: int | str
+    host: str
+    ca: str | Path | None
+    headers: Mapping[str, str]
+    expect: str
+    rate: float
+    timeout: float
+    standby: Any
+    tunnel: bool
+
+
+class FaultInjector(Protocol):
+    """`pytest_k8sha.resilience.faults.WorkloadFaults`."""
+
+    def kill(self, workload: Object, container: str) -> str: ...
+    def drain(self, workload: Object, timeout: float) -> str: ...
+    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str: ...
+    def lose_cluster(self, seconds: float) -> None: ...
+    def flood(self, workload: Object, cpu: str, seconds: float) -> float: ...
+
+
+class RunningTest(Protocol):
+    """`pytest_k8sha.plugin.running_test.ClusterInTest`."""
+
+    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]: ...
+    def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
+    def check(self, ids: tuple[str, ...], namespace: str) -> None: ...
+
+
+class ResilienceVerbs(Verbs):
+    """A fault waits for its workload first, and returns when it was taken back and the workload is ready again. It
+    needs the ceiling *disrupt*, and raises `Inconclusive` when its effect was not measured."""
+
+    running_test: RunningTest | None = None
+
+    def _test(self) -> RunningTest:
+        if self.running_test is None:
+            raise UsageError("no test is running", remedy="take the cluster from the fixture `cluster` or `fleet`")
+        return self.running_test
+
+    def traffic(
+        self,
+        target: object,
+        path: str = "",
+        namespace: str = "",
+        *,
+        port: int | str = 0,
+        host: str = "",
+        ca: str | Path | None = None,
+        headers: Mapping[str, str] | None = None,
+        expect: str = "",
+        rate: float = 20.0,
+        timeout: float = 2.0,
+        standby: Self | None = None,
+        tunnel: bool = False,
+    ) -> AbstractContextManager[Users]:
+        """``with cluster.traffic("service/shop") as users:`` - ``rate`` requests a second to a Service, a URL or a
+        `pytest_k8sha.Target`, from before the block until the pods that it replaced have terminated.
+
+        With ``standby``, a request that this cluster does not answer goes to the same Service there. Raises
+        `Inconclusive` when requests fail before the block, and when they were not sent throughout.
+        """
+        spec = TrafficSpec(
+            target, path, namespace, port, host, ca, headers or {}, expect, rate, timeout, standby, tunnel
+        )
+        return self._test().traffic(spec)
+
+    def kill(self, reference: Reference, namespace: str = "", *, container: str = "") -> str:
+        """Sends SIGKILL to a container of one pod, by default the first; where the provider cannot, deletes the pod
+        without grace. Returns the pod's name."""
+        with self._test().faults("kill") as faults:
+            return faults.kill(self._ready(reference, namespace), container)
+
+    def drain(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> str:
+        """Drains the worker with most of the workload's pods, and returns its name."""
+        with self._test().faults("drain") as faults:
+            return faults.drain(self._ready(reference, namespace), timeout)
+
+    def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Stops the worker with most of the workload's pods until ``seconds`` after the cluster has noticed it, and
+        returns its name."""
+        with self._test().faults("lose_node") as faults:
+            return faults.lose_nodes(self._ready(reference, namespace), "node", seconds)
+
+    def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """As `lose_node`, for all nodes of a zone."""
+        with self._test().faults("lose_zone") as faults:
+            return faults.lose_nodes(self._ready(reference, namespace), "zone", seconds)
+
+    def lose_cluster(self, *, seconds: float = 5.0) -> None:
+        """Freezes every process of a kind cluster for ``seconds``."""
+        with self._test().faults("lose_cluster") as faults:
+            faults.lose_cluster(seconds)
+
+    def flood(self, reference: Reference, namespace: str = "", *, cpu: str = "250m", seconds: float = 10.0) -> float:
+        """On each node of the workload, a pod of another namespace requests ``cpu`` and burns every CPU that it gets.
+        Returns the CPUs that the least successful of them used."""
+        self.require_real_pods("flood")
+        with self._test().faults("flood") as faults:
+            return faults.flood(self._ready(reference, namespace), cpu, seconds)
+
+    def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
+        """``cluster.check("AVL-PDB-001")`` - runs checks of the suites; those of workloads judge the namespaces of this
+        test. Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*."""
+        self._test().check((check_id, *further_ids), namespace)
+
+    def _ready(self, reference: Reference, namespace: str) -> Object:
+        return self.wait(self.get(reference, namespace))  # a misspelt name is reported at once

@@ -1,0 +1,130 @@
+"""`Cluster.check`: a check of the suites, called from inside another test.
+
+pytest has not collected the check's file, so its fixtures and those of its conftest.py are resolved here. They last for
+one call, whatever their scope: each call sees the objects as they are.
+"""
+
+from __future__ import annotations
+
+import inspect
+import runpy
+from contextlib import ExitStack
+from dataclasses import dataclass
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.checks.catalogue import ID_PATTERN, CheckSpec, spec_of
+from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.errors import Inconclusive, K8shaError, UsageError
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.plugin.failure_text import compose
+from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
+from pytest_k8sha.plugin.item_state import Needs, judge_of
+from pytest_k8sha.plugin.verdicts import demand_of_cluster, unfit_for
+from pytest_k8sha.settings import bundled
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    import pytest
+
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.plugin.session import Session
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+@dataclass(frozen=True)
+class Check:
+    """``fixtures`` are the functions of those that its file and its conftest.py define."""
+
+    spec: CheckSpec
+    function: Callable[..., Any]
+    fixtures: Mapping[str, Callable[..., Any]]
+
+
+def find(check_id: str) -> Check:
+    """Raises `UsageError` with similar ids."""
+    ids = {path: ID_PATTERN.findall(path.read_text()) for path in sorted(bundled("suites").rglob("test_*.py"))}
+    for path in (path for path in ids if check_id in ids[path]):
+        module, conftest = runpy.run_path(str(path)), path.with_name("conftest.py")
+        for function in module.values():
+            if (spec := spec_of(function)) and spec.id == check_id:
+                names = [*(runpy.run_path(str(conftest)) if conftest.exists() else {}).items(), *module.items()]
+                fixtures = {name: value.__wrapped__ for name, value in names if hasattr(value, "__wrapped__")}
+                return Check(spec, function, fixtures)
+    similar = get_close_matches(str(check_id).upper(), {name for names in ids.values() for name in names})
+    hint = f"; similar: {', '.join(similar)}" if similar else ""
+    raise UsageError("the suites have no such check", value=check_id, remedy=f"`k8sha catalog` lists them{hint}")
+
+
+@dataclass
+class _Request:
+    """Stands for pytest's ``request``; what the suite does not define comes from the calling test."""
+
+    outer: pytest.FixtureRequest
+    fixtures: Mapping[str, Callable[..., Any]]
+    values: dict[str, Any]
+    stack: ExitStack
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.outer, name)
+
+    def getfixturevalue(self, name: str) -> Any:
+        if name == "request":
+            return self
+        if name not in self.values:
+            fixture = self.fixtures.get(name)
+            self.values[name] = self.call(fixture) if fixture else self.outer.getfixturevalue(name)
+        return self.values[name]
+
+    def call(self, function: Callable[..., Any]) -> Any:
+        for marker in getattr(function, "pytestmark", ()):
+            for name in marker.args if marker.name == "usefixtures" else ():
+                self.getfixturevalue(name)
+        value = function(**{name: self.getfixturevalue(name) for name in inspect.signature(function).parameters})
+        if inspect.isgeneratorfunction(function):
+            self.stack.callback(next, value, None)
+            return next(value)
+        return value
+
+
+def run(
+    checks: Sequence[Check], session: Session, cluster: Cluster, namespaces: list[str], request: pytest.FixtureRequest
+) -> None:
+    """Runs all of them. Raises `AssertionError` when one failed, else `Inconclusive` when one did not pass."""
+
+    def scratch_namespace() -> Iterator[str]:
+        yield from fresh_namespace(session, cluster, None)
+
+    texts, verdicts = [], set()
+    for check in checks:
+        spec, error = check.spec, None
+        judge = Judge(rule=spec.title, remedy=spec.remedy)
+        values = {"cluster": cluster, "namespaces": namespaces, "judge": judge}
+        cluster.snapshot.forget()
+        with ExitStack() as stack:
+            try:
+                _demand(session, cluster, spec)
+                fixtures = {**check.fixtures, "namespace": scratch_namespace}
+                _Request(request, fixtures, values, stack).call(check.function)
+            except (K8shaError, AssertionError) as caught:
+                error = caught
+        verdict, reason = judge.conclude(error)
+        verdicts.add(verdict)
+        judge_of(request.node).timelines.extend(judge.timelines)
+        if verdict is not Verdict.PASSED:
+            result = {"check": spec.id, "cluster": cluster.name, "verdict": verdict, "reason": reason, "controls": []}
+            findings = {"findings": [finding.as_dict() for finding in judge.findings], "subjects": judge.count()}
+            remedy = spec.remedy if verdict is Verdict.FAILED else ""
+            texts.append(session.redact(compose({**spec.as_dict(), **result, **findings, "remedy": remedy})))
+    if texts:
+        raise (AssertionError if Verdict.FAILED in verdicts else Inconclusive)("\n\n".join(texts))
+
+
+def _demand(session: Session, cluster: Cluster, spec: CheckSpec) -> None:
+    needs = Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
+    if unfit := unfit_for(session, needs):
+        raise unfit
+    for name in session.names if spec.clusters > 1 else [cluster.name]:
+        demand_of_cluster(session, name, needs)

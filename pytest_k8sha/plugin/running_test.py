@@ -1,0 +1,101 @@
+"""Connects the verbs of a cluster with the test that calls them: its namespaces, its traffic, its report."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.errors import ImpactRefused, Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.model import Impact
+from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.fleet.resilience_verbs import FaultInjector, TrafficSpec, Users
+    from pytest_k8sha.plugin.session import Session
+    from pytest_k8sha.resilience.traffic import Traffic
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+@dataclass
+class ClusterInTest:
+    """``item`` gives the running test, or None. All clusters share ``running_traffic``: a fault of one is marked on the
+    traffic to any."""
+
+    session: Session
+    cluster: Cluster
+    item: Callable[[], Any]
+    running_traffic: list[Traffic]
+
+    def note_namespace(self, namespace: str) -> None:
+        """An ordinary test has used it: checks judge it, and a failure shows its state."""
+        case = case_of(self.item()) if self.item() else None
+        if case and case.spec is None:
+            case.used.setdefault(self.cluster.name, {})[namespace] = None
+
+    def _namespaces(self) -> list[str]:
+        case = case_of(self._request.node)
+        return case.namespaces_on(self.cluster.name) if case else []
+
+    @property
+    def _request(self) -> Any:
+        request = getattr(self.item(), "_request", None)
+        if not request:
+            raise UsageError("no test is running", remedy="call this in a test, or while a fixture is set up")
+        return request
+
+    @contextmanager
+    def traffic(self, spec: TrafficSpec) -> Iterator[Users]:
+        from pytest_k8sha.plugin.fixture_helpers import prober
+        from pytest_k8sha.resilience.traffic import Traffic
+
+        traffic, request = Traffic(self.cluster, spec), self._request
+        with traffic.running(prober(self.session, request), judge_of(request.node), self._namespaces) as users:
+            self.running_traffic.append(traffic)
+            try:
+                yield users
+            finally:
+                self.running_traffic.remove(traffic)
+
+    @contextmanager
+    def faults(self, verb: str) -> Iterator[FaultInjector]:
+        from pytest_k8sha.resilience.faults import WorkloadFaults
+
+        self._permit(verb, Impact.DISRUPT)
+        try:
+            yield WorkloadFaults(self.cluster, self.running_traffic)
+        except NotEvaluated as error:  # pytest would skip the test, and CI would stay green
+            raise Inconclusive(f"`{verb}` made no fault: {error}") from None
+
+    def check(self, ids: tuple[str, ...], namespace: str) -> None:
+        from pytest_k8sha.plugin import inline_checks
+
+        checks = [inline_checks.find(check_id) for check_id in ids]
+        for check in checks:
+            self._permit(check.spec.id, check.spec.impact)
+        namespaces = [namespace] if namespace else self._namespaces() or [self.cluster.namespace]
+        foreign = [name for name in namespaces if name != namespace and not self.cluster.guard.owns(name)]
+        if foreign and any(check.spec.impact is Impact.DISRUPT for check in checks):
+            raise UsageError(
+                "the check would disrupt every workload of a namespace that this run did not create",
+                value=foreign[0],
+                remedy="give namespace=… if that is meant",
+            )
+        inline_checks.run(checks, self.session, self.cluster, namespaces, self._request)
+
+    def _permit(self, action: str, impact: Impact) -> None:
+        cluster = self.cluster
+        if impact > cluster.ceiling:
+            raise ImpactRefused(
+                f"`{action}` has the impact {impact}, and cluster {cluster.name} may be used up to {cluster.ceiling}",
+                remedy=f'raise its ceiling, or leave the test out there by the marker k8sha_impact("{impact}")',
+            )
+        if impact is Impact.DISRUPT and self.session.role == "worker" and needs_of(self._request.node).impact != impact:
+            raise UsageError(
+                f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}",
+                remedy='@pytest.mark.k8sha_impact("disrupt") gives the test the cluster for itself',
+            )

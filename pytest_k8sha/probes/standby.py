@@ -1,0 +1,30 @@
+"""Requests of a client that has two addresses, and uses the second when the first gives no answer."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.probes.protocols import Result, Web
+from pytest_k8sha.probes.sample import Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+class WithStandby:
+    """The primary has half of a request's time. An answer with an error status is final, as it is for a browser."""
+
+    def __init__(self, order: Mapping[str, Any]) -> None:
+        self._order = order
+        self._primary, self._standby = Web(order), Web({**order, **order["standby"]})
+
+    async def ask(self, nonce: str) -> Result:
+        with suppress(OSError):  # TimeoutError is one
+            async with asyncio.timeout(self._order["timeout"] / 2):
+                result = await self._primary.ask(nonce)
+            if result.outcome is not Outcome.RESET:
+                return replace(result, instance=self._order["cluster"])
+        return replace(await self._standby.ask(nonce), instance=self._order["standby"]["cluster"])

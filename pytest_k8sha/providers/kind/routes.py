@@ -1,0 +1,33 @@
+"""Routes between the pods of two kind clusters. Their nodes share the engine's network ``kind``."""
+
+from __future__ import annotations
+
+from ipaddress import ip_network
+from itertools import product
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.errors import UsageError
+from pytest_k8sha.providers.kind.engine import Engine
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.kube.resources import Object
+
+
+def connect(engine: str, first: Sequence[Object], second: Sequence[Object]) -> None:
+    """Gives each node a route to the pods of each node of the other cluster.
+
+    Raises `UsageError`, before any change, where two nodes give their pods the same addresses."""
+    for node, peer in product(first, second):
+        if ip_network(node["spec"]["podCIDR"]).overlaps(ip_network(peer["spec"]["podCIDR"])):
+            raise UsageError(
+                "the pods of both clusters have the same addresses",
+                value=node["spec"]["podCIDR"],
+                remedy="give each cluster a subnet of its own, such as west=kind,subnet=1",
+            )
+    for node, peer in (*product(first, second), *product(second, first)):
+        gateway = next(entry["address"] for entry in peer["status"]["addresses"] if entry["type"] == "InternalIP")
+        Engine(engine).execute(
+            node["metadata"]["name"], "ip", "route", "replace", peer["spec"]["podCIDR"], "via", gateway
+        )

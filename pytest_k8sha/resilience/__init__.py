@@ -1,0 +1,1 @@
+"""What a test does to its own service: the traffic of users, and faults under it."""

@@ -1,0 +1,92 @@
+"""The figures of `Cluster.traffic`. None is given out that the samples do not support."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.errors import Inconclusive, UsageError
+from pytest_k8sha.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS
+from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.probes.windows import blind
+
+if TYPE_CHECKING:
+    from pytest_k8sha.probes.outage import Outage
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+class MeasuredUsers:
+    """See `pytest_k8sha.fleet.resilience_verbs.Users`."""
+
+    def __init__(self, subject: str, rate: float) -> None:
+        self._subject, self._rate = subject, rate
+        self._outage: Outage | None = None
+        self._problem = ""
+
+    def conclude(self, outage: Outage, problem: str = "") -> None:
+        """Takes the samples of the traffic that has ended. Raises `Inconclusive` unless they cover all of it."""
+        self._outage, self._problem = outage, problem or _incomplete(outage, self._rate)
+        self._measured()
+
+    def _measured(self) -> Outage:
+        if self._outage is None:
+            raise UsageError(
+                f"the traffic to {self._subject} has not come to its end", remedy="read its figures after the block"
+            )
+        if self._problem:
+            raise Inconclusive(f"the traffic was not measured throughout: {self._problem}; so far {self!r}")
+        return self._outage
+
+    @property
+    def sent(self) -> int:
+        return self._measured().sent
+
+    @property
+    def failed(self) -> int:
+        return self._measured().failed
+
+    @property
+    def downtime(self) -> float:
+        return self._measured().total.hi
+
+    @property
+    def recovery(self) -> float:
+        recovery = self._measured().recovery
+        assert recovery is not None  # noqa: S101 - the block itself is marked where no fault is
+        return recovery.hi
+
+    @property
+    def answered_by(self) -> Counter[str]:
+        return self._measured().instances
+
+    def latency(self, share: float = 0.99) -> float:
+        return self._measured().latency(share).hi
+
+    def __repr__(self) -> str:
+        """pytest shows this below a failed assert."""
+        outage = self._outage
+        if outage is None:
+            return f"<traffic to {self._subject}>"
+        text = f"{outage.failed} of {outage.sent} requests to {self._subject} failed"
+        failures = [sample for sample in outage.samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}]
+        if failures:
+            causes = Counter(s.detail if s.outcome in {Outcome.ERROR, Outcome.WRONG} else s.outcome for s in failures)
+            text += f" from {failures[0].sent - outage.began:.1f} s to {failures[-1].sent - outage.began:.1f} s: "
+            text += ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))
+        return f"<{text}>"
+
+
+def _incomplete(outage: Outage, rate: float) -> str:
+    """Why failures may be missing from the samples; empty when none can be."""
+    if outage.broken:
+        return outage.broken
+    if outage.sent < LEAST:
+        return f"only {outage.sent} requests were sent"
+    remedy = "this machine is overloaded; run less beside the test, or lower the rate"
+    if outage.missed > MISSED_ALLOWED * len(outage.samples):
+        return f"{outage.missed} of {len(outage.samples)} requests were not sent in time ({remedy})"
+    gap = max(STEADY_SECONDS, 2.5 / rate)
+    if blind(outage.samples, gap, outage.began) >= outage.began:
+        return f"no request was sent for {gap:g} s or more ({remedy})"
+    return ""
