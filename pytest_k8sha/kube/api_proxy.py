@@ -83,7 +83,8 @@ def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:
                 how = "exec, attach, cp and port-forward do not pass the guard: use the cluster's own verbs"
                 self._refuse(403, "Forbidden", how)
                 return
-            content_type = self.headers.get("Content-Type", "")
+            # The package `kubernetes` 37 names no type when it creates an object, and the API server assumes JSON.
+            content_type = self.headers.get("Content-Type") or "application/json"
             headers = {name: value for name, value in self.headers.items() if name.lower() in _PASSED_ON}
             if self.command != "GET":
                 headers["Accept"] = "application/json"  # the guard reads what was made
@@ -156,4 +157,4 @@ def _parsed(body: bytes, content_type: str) -> tuple[Any, Callable[[Any], Any]]:
         return described, encode
     if "json" in content_type or "yaml" in content_type:
         return json.loads(body) if body[:1] in {b"{", b"["} else _yaml.load(body.decode()), lambda data: data
-    raise ValueError(f"a body of the type {content_type or 'none'} cannot be judged")
+    raise ValueError(f"a body of the type {content_type} cannot be judged")
