@@ -24,7 +24,8 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not what it c
 
 
 class Users(Protocol):
-    """What the requests of `traffic` met. Times are the upper ends of their error bars, in seconds."""
+    """What the requests of `traffic` met. Times are the upper ends of their error bars, in seconds, and
+    infinite where requests failed until a fault was taken back."""
 
     @property
     def sent(self) -> int:

@@ -15,7 +15,7 @@ from pytest_k8sha.chaos.experiment import Experiment
 from pytest_k8sha.chaos.lock import ClusterLock
 from pytest_k8sha.chaos.runner import mark
 from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.errors import Inconclusive, K8shaError, TransportError, UsageError
+from pytest_k8sha.errors import Inconclusive, K8shaError, TransportError, UsageError, WaitFailed
 from pytest_k8sha.kube.quantity import parse
 from pytest_k8sha.kubectl.pods import is_ready, pods_of
 from pytest_k8sha.kubectl.verbs import START
@@ -70,6 +70,11 @@ class WorkloadFaults:
                     f"the drain of {node} evicted no pod of {_name(workload)}",
                     remedy="a drain leaves pods of DaemonSets and pods without a controller; use lose_node",
                 )
+            if workload["kind"] != "Pod":
+                try:
+                    self.cluster.wait(workload, timeout=timeout)
+                except WaitFailed:  # no other node takes the replacements
+                    self._note_end()
         return node
 
     def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
@@ -89,6 +94,7 @@ class WorkloadFaults:
         nodes = [name for name in domains if domains[name] == lost]
         with self._running(taken(f"lose-{domain}", "stop", nodes, START), workload) as experiment:
             experiment.hold(seconds)
+            self._note_end()
         return lost
 
     def lose_cluster(self, seconds: float) -> None:
@@ -110,6 +116,7 @@ class WorkloadFaults:
                     cluster.client.request("GET", "/version", timeout=1.0)
                     raise Inconclusive(f"the API server of {cluster.name} answers although its nodes are frozen")
                 _clock.pause(hold.left)
+                self._note_end()
             finally:
                 faults.heal()
                 if journal:
@@ -126,6 +133,7 @@ class WorkloadFaults:
                     before = [meter(cluster, pod) for pod in pods]
                     fault.end = _clock.now()
                     _clock.pause(seconds)
+                    self._note_end()
                     used = min(meter(cluster, pod).since(first) for pod, first in zip(pods, before, strict=True))
             finally:
                 with suppress(K8shaError):  # the run removes its objects at its end
@@ -146,6 +154,10 @@ class WorkloadFaults:
             "resources": {"requests": {"cpu": cpu}},
         }
         return pod
+
+    def _note_end(self) -> None:
+        for traffic in self.traffic:
+            traffic.users.fault_ends.append(_clock.now())
 
     def _pods(self, workload: Object) -> list[Object]:
         return eventually(

@@ -47,9 +47,10 @@ class _RoutedTarget(Target):
 
 
 class Traffic:
-    """``probe`` and ``routes`` are set while it runs."""
+    """``probe``, ``users`` and ``routes`` are set while it runs."""
 
     probe: Probe
+    users: MeasuredUsers
 
     def __init__(self, cluster: Cluster, spec: TrafficSpec) -> None:
         self._cluster, self._spec = cluster, spec
@@ -65,7 +66,7 @@ class Traffic:
             target = self._target(stack)
             subject = f"service/{self.routes[0].name}" if self.routes else target.name
             probe = self.probe = start_probe(target, rate=spec.rate, timeout=spec.timeout, settle=0)
-            users = MeasuredUsers(subject, spec.rate)
+            users = self.users = MeasuredUsers(subject, spec.rate)
             with probe:
                 self._await_steady(subject)
                 block = Fault("the test's own changes", _clock.now())

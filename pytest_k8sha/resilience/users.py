@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ from pytest_k8sha.probes.windows import blind
 
 if TYPE_CHECKING:
     from pytest_k8sha.probes.outage import Outage
+    from pytest_k8sha.probes.sample import Sample
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -23,6 +25,8 @@ class MeasuredUsers:
         self._subject, self._rate = subject, rate
         self._outage: Outage | None = None
         self._problem = ""
+        self.fault_ends: list[float] = []
+        """When the test began to take back each fault that would have lasted."""
 
     def conclude(self, outage: Outage, problem: str = "") -> None:
         """Takes the samples of the traffic that has ended. Raises `Inconclusive` unless they cover all of it."""
@@ -38,6 +42,11 @@ class MeasuredUsers:
             raise Inconclusive(f"the traffic was not measured throughout: {self._problem}; so far {self!r}")
         return self._outage
 
+    def _rescued(self, outage: Outage) -> bool:
+        """Whether requests failed until a fault was taken back. The outage's length is then the test's own choice."""
+        span = max(STEADY_SECONDS, LEAST / self._rate)
+        return any(end - span <= sample.sent <= end for sample in _failures(outage) for end in self.fault_ends)
+
     @property
     def sent(self) -> int:
         return self._measured().sent
@@ -48,13 +57,14 @@ class MeasuredUsers:
 
     @property
     def downtime(self) -> float:
-        return self._measured().total.hi
+        outage = self._measured()
+        return math.inf if self._rescued(outage) else outage.total.hi
 
     @property
     def recovery(self) -> float:
         recovery = self._measured().recovery
         assert recovery is not None  # noqa: S101 - the block itself is marked where no fault is
-        return recovery.hi
+        return math.inf if self._rescued(self._measured()) else recovery.hi
 
     @property
     def answered_by(self) -> Counter[str]:
@@ -69,12 +79,18 @@ class MeasuredUsers:
         if outage is None:
             return f"<traffic to {self._subject}>"
         text = f"{outage.failed} of {outage.sent} requests to {self._subject} failed"
-        failures = [sample for sample in outage.samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}]
+        failures = _failures(outage)
         if failures:
             causes = Counter(s.detail if s.outcome in {Outcome.ERROR, Outcome.WRONG} else s.outcome for s in failures)
             text += f" from {failures[0].sent - outage.began:.1f} s to {failures[-1].sent - outage.began:.1f} s: "
             text += ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))
+        if self._rescued(outage):
+            text += "; until the fault was taken back"
         return f"<{text}>"
+
+
+def _failures(outage: Outage) -> list[Sample]:
+    return [sample for sample in outage.samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}]
 
 
 def _incomplete(outage: Outage, rate: float) -> str:

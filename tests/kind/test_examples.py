@@ -1,4 +1,4 @@
-"""The README's first screen, the example applications, `k8sha init` and the action, by the commands that a team types."""
+"""The README's first screen, the example applications, `k8sha init` and the action, as a team runs them."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def team(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactor
         team.run("k8sha up --cluster dev=kind")
         yield team
     finally:
-        team.run("k8sha down")
+        team.run("k8sha down --all")
 
 
 def test_the_first_screen_of_the_readme(team: Team) -> None:

@@ -25,7 +25,7 @@ def test_checks_judge_the_objects_of_this_test(cluster, apply):
         cluster.check("AVL-WRK-007", "AVL-PDB-001")
     with pytest.raises(Inconclusive, match="not evaluated"):
         cluster.check("AVL-SRV-001")
-    with pytest.raises(UsageError, match="similar: AVL-PDB-001"):
+    with pytest.raises(UsageError, match="similar: .*AVL-PDB-001"):
         cluster.check("AVL-PBD-001")
 
 def test_a_check_with_fixtures_of_the_plugin(cluster):

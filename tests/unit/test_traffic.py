@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.errors import Inconclusive, UsageError
-from pytest_k8sha.probes.outage import Outage
+from pytest_k8sha.probes.outage import Fault, Outage
 from pytest_k8sha.probes.sample import Outcome, Sample
 from pytest_k8sha.resilience.users import MeasuredUsers
 
@@ -14,7 +14,7 @@ def outage(course: str, broken: str = "") -> Outage:
     """Twenty samples a second: ``.`` succeeded, ``x`` was refused, ``?`` was not sent."""
     outcomes = {".": Outcome.OK, "x": Outcome.REFUSED, "?": Outcome.MISSED}
     samples = [Sample(k, 1 + k / 20, 1 + k / 20, 1.01 + k / 20, outcomes[sign]) for k, sign in enumerate(course)]
-    return Outage(samples, broken=broken, began=1.0)
+    return Outage(samples, [Fault("a lost zone", 1.5, 1.5)], broken=broken, began=1.0)
 
 
 @pytest.mark.parametrize(
@@ -43,3 +43,12 @@ def test_failures_are_counted_and_described() -> None:
     users.conclude(outage("." * 20 + "x.x?" + "." * 20))
     assert (users.failed, users.sent) == (2, 43)
     assert repr(users) == "<2 of 43 requests to service/shop failed from 1.0 s to 1.1 s: 2 refused>"
+
+
+@pytest.mark.parametrize(("taken_back", "bounded"), [(2.5, False), (4.5, True)])
+def test_an_outage_that_the_test_ended_has_no_length(taken_back: float, bounded: bool) -> None:
+    """A service with all its pods in the lost zone must not pass because the zone came back soon."""
+    users = MeasuredUsers("service/shop", 20)
+    users.fault_ends.append(taken_back)
+    users.conclude(outage("." * 20 + "x" * 20 + "." * 60))
+    assert (users.recovery < 90, users.downtime < 90) == (bounded, bounded)
