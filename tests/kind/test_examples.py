@@ -43,7 +43,8 @@ class Team:
 
     def run(self, lines: str, folder: str = "shop", **env: str) -> str:
         done = _process.run(["sh", "-ec", lines], env=self.env | env, cwd=self.home / folder, timeout=800, check=False)
-        assert done.code == 0, done.stdout + done.stderr
+        sys.stdout.write(done.stdout + done.stderr)
+        assert done.code == 0, lines
         return done.stdout
 
     def passes(self, arguments: str, folder: str = "shop") -> list[dict[str, Any]]:
