@@ -16,7 +16,7 @@ def test_a_noisy_neighbour_and_a_drain_lose_no_request(cluster, apply):
     apply("k8s/")
     cluster.check("AVL-PDB-001", "AVL-PDB-002")
     with cluster.traffic("service/shop", expect="Tea") as users:
-        cluster.flood("deployment/shop", seconds=2)
+        cluster.flood("deployment/shop", limit="400m", seconds=2)
         cluster.drain("deployment/shop")
     assert users.failed == 0
 

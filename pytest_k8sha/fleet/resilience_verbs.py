@@ -76,7 +76,7 @@ class FaultInjector(Protocol):
     def drain(self, workload: Object, timeout: float) -> str: ...
     def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str: ...
     def lose_cluster(self, seconds: float) -> None: ...
-    def flood(self, workload: Object, cpu: str, seconds: float) -> float: ...
+    def flood(self, workload: Object, resources: Object, seconds: float) -> float: ...
 
 
 class RunningTest(Protocol):
@@ -152,12 +152,15 @@ class ResilienceVerbs(Verbs):
         with self._test().faults("lose_cluster") as faults:
             faults.lose_cluster(seconds)
 
-    def flood(self, reference: Reference, namespace: str = "", *, cpu: str = "250m", seconds: float = 10.0) -> float:
-        """On each node of the workload, a pod of another namespace requests ``cpu`` and burns every CPU that it gets.
-        Returns the CPUs that the least successful of them used."""
+    def flood(
+        self, reference: Reference, namespace: str = "", *, cpu: str = "250m", limit: str = "", seconds: float = 10.0
+    ) -> float:
+        """On each node of the workload, a pod of another namespace requests ``cpu`` and burns every CPU that it gets,
+        up to ``limit``. Returns the CPUs that the least successful of them used."""
         self.require_real_pods("flood")
+        resources = {"requests": {"cpu": cpu}, "limits": {"cpu": limit} if limit else {}}
         with self._test().faults("flood") as faults:
-            return faults.flood(self._ready(reference, namespace), cpu, seconds)
+            return faults.flood(self._ready(reference, namespace), resources, seconds)
 
     def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
         """``cluster.check("AVL-PDB-001")`` - runs checks of the suites; those of workloads judge the namespaces of this

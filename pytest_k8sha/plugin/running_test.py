@@ -6,12 +6,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import ImpactRefused, Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.model import Impact
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from contextlib import AbstractContextManager
 
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.fleet.resilience_verbs import FaultInjector, TrafficSpec, Users
@@ -19,6 +20,25 @@ if TYPE_CHECKING:
     from pytest_k8sha.resilience.traffic import Traffic
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+@dataclass
+class _WithoutTraceback:
+    """Errors of a context manager show the line of the test, and no frames of `contextlib`."""
+
+    manager: AbstractContextManager[Any]
+
+    def __enter__(self) -> Any:
+        try:
+            return self.manager.__enter__()
+        except K8shaError as error:
+            raise error.with_traceback(None) from None
+
+    def __exit__(self, *exception: Any) -> None:  # noqa: PYI036 - passed on as it is
+        try:
+            self.manager.__exit__(*exception)
+        except K8shaError as error:
+            raise error.with_traceback(None) from None
 
 
 @dataclass
@@ -48,8 +68,11 @@ class ClusterInTest:
             raise UsageError("no test is running", remedy="call this in a test, or while a fixture is set up")
         return request
 
+    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]:
+        return _WithoutTraceback(self._traffic(spec))
+
     @contextmanager
-    def traffic(self, spec: TrafficSpec) -> Iterator[Users]:
+    def _traffic(self, spec: TrafficSpec) -> Iterator[Users]:
         from pytest_k8sha.plugin.fixture_helpers import prober
         from pytest_k8sha.resilience.traffic import Traffic
 
@@ -61,8 +84,11 @@ class ClusterInTest:
             finally:
                 self.running_traffic.remove(traffic)
 
+    def faults(self, verb: str) -> AbstractContextManager[FaultInjector]:
+        return _WithoutTraceback(self._faults(verb))
+
     @contextmanager
-    def faults(self, verb: str) -> Iterator[FaultInjector]:
+    def _faults(self, verb: str) -> Iterator[FaultInjector]:
         from pytest_k8sha.resilience.faults import WorkloadFaults
 
         self._permit(verb, Impact.DISRUPT)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -23,10 +24,10 @@ from pytest_k8sha.model import nonce
 from pytest_k8sha.probes.outage import Fault
 from pytest_k8sha.providers.kind.faults import KindFaults
 from pytest_k8sha.resilience.service_route import await_termination
-from pytest_k8sha.suites.tenancy.noise import meter
+from pytest_k8sha.suites.tenancy.noise import Meter, meter
 from pytest_k8sha.tenancy import escape_pods
 from pytest_k8sha.tenancy.network import probe_pods
-from pytest_k8sha.workloads.model import CONTROL_PLANE, ZONE
+from pytest_k8sha.workloads.model import CONTROL_PLANE, ZONE, is_terminated
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -82,7 +83,8 @@ class WorkloadFaults:
             node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"] for node in self._nodes()
         }
         spared = {"", *(domains[name] for name in self._spared())}
-        counts = Counter(domains[pod["spec"]["nodeName"]] for pod in self._pods(workload))
+        pods = self._pods(workload)
+        counts = Counter(domains[pod["spec"]["nodeName"]] for pod in pods)
         if not counts.keys() - spared:
             raise Inconclusive(
                 f"no pod of {_name(workload)} is in a {domain} that can be stopped: the control plane and the node at "
@@ -95,7 +97,25 @@ class WorkloadFaults:
         with self._running(taken(f"lose-{domain}", "stop", nodes, START), workload) as experiment:
             experiment.hold(seconds)
             self._note_end()
+            comeback = _clock.now()
+        if not self.cluster.capabilities.missing(["nodes:real"]):
+            for pod in (pod for pod in pods if pod["spec"]["nodeName"] in nodes):
+                self._await_restart(pod)
+        for traffic in self.traffic:  # a second outage is no part of the recovery from the first
+            traffic.probe.faults.append(Fault(f"{lost} returns", comeback, _clock.now()))
         return lost
+
+    def _await_restart(self, pod: Object) -> None:
+        """After the return of its node a pod may count as ready before its containers run again."""
+        meta = pod["metadata"]
+
+        def restarted() -> bool:
+            current = self.cluster.resource("v1", "Pod").find(meta["name"], meta["namespace"])
+            if current is None or is_terminated(current):
+                return True
+            return is_ready(current) and _containers(current).isdisjoint(_containers(pod))
+
+        eventually(restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=START)
 
     def lose_cluster(self, seconds: float) -> None:
         cluster, journal = self.cluster, self.cluster.guard.journal
@@ -122,19 +142,21 @@ class WorkloadFaults:
                 if journal:
                     journal.gone([entry])
 
-    def flood(self, workload: Object, cpu: str, seconds: float) -> float:
+    def flood(self, workload: Object, resources: Object, seconds: float) -> float:
         cluster = self.cluster
         nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
         image = escape_pods.ensure_image(cluster)
         with ClusterLock(cluster, "flood", seconds + START), self._marked("a neighbour floods the CPUs") as fault:
             namespace = cluster.create_namespace("k8sha-neighbour")
             try:
-                with escape_pods.running(cluster, [self._burner(n, namespace, image, cpu) for n in nodes]) as pods:
-                    before = [meter(cluster, pod) for pod in pods]
+                with escape_pods.running(
+                    cluster, [self._burner(n, namespace, image, resources) for n in nodes]
+                ) as pods:
+                    before = self._meters(pods)
                     fault.end = _clock.now()
                     _clock.pause(seconds)
                     self._note_end()
-                    used = min(meter(cluster, pod).since(first) for pod, first in zip(pods, before, strict=True))
+                    used = min(map(Meter.since, self._meters(pods), before))
             finally:
                 with suppress(K8shaError):  # the run removes its objects at its end
                     cluster.delete_namespace(namespace, wait=False)
@@ -142,7 +164,11 @@ class WorkloadFaults:
             raise Inconclusive(f"the neighbour got only {used:.2f} CPUs, which is no flood", remedy="raise cpu=…")
         return used
 
-    def _burner(self, name: str, namespace: str, image: str, cpu: str) -> Object:
+    def _meters(self, pods: Sequence[Object]) -> list[Meter]:
+        with ThreadPoolExecutor() as pool:
+            return list(pool.map(lambda pod: meter(self.cluster, pod), pods))
+
+    def _burner(self, name: str, namespace: str, image: str, resources: Object) -> Object:
         node = self.cluster.resource("v1", "Node").get(name)
         threads = max(1, round(parse(node["status"]["allocatable"]["cpu"])))
         host = node["metadata"]["labels"][escape_pods.HOST]
@@ -151,7 +177,7 @@ class WorkloadFaults:
         pod["spec"]["tolerations"] = [{"operator": "Exists"}]
         pod["spec"]["containers"][0] |= {
             "args": ["stress", f"--cpus={threads}"],
-            "resources": {"requests": {"cpu": cpu}},
+            "resources": resources,
         }
         return pod
 
@@ -194,6 +220,10 @@ class WorkloadFaults:
             traffic.probe.faults.append(fault)
         yield fault
         fault.undone = _clock.now()
+
+
+def _containers(pod: Object) -> set[str]:
+    return {status.get("containerID", "") for status in pod["status"].get("containerStatuses") or []}
 
 
 def _name(workload: Object) -> str:
