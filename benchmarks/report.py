@@ -57,7 +57,7 @@ def result(check: int, cluster: int, *, failed: bool, findings: int) -> dict[str
         "started": "2026-03-02T08:00:00+00:00",
         "findings": [finding] * findings if failed else [],
         "subjects": {"passed": 3, "failed": findings if failed else 0, "inconclusive": 0, "not evaluated": 0},
-        "measures": {"latency": {"value": 12.5, "unit": "ms", "lo": 11.0, "hi": 14.0}},
+        "measures": {"latency": {"value": 12.5, "unit": "ms", "lo": 11, "hi": 14}},
     }
 
 

@@ -102,6 +102,22 @@ def test_changed_sources_are_not_signed(name: str) -> None:
     assert not list(Path().glob("pack*"))
 
 
+@pytest.mark.parametrize("options", ["", "--withhold"])
+def test_a_drill_that_a_crash_split_into_two_records_is_one_pack(options: str) -> None:
+    """The line that was cut short is no change, and the pack says that the drill was killed."""
+    path = write_drill(DRILL, status="crashed")
+    path.write_bytes(path.read_bytes()[:-20])
+    (drill,) = drill_record.load(path)
+    with hash_chain.Record(DRILL / "record-2.jsonl") as record:
+        record.append("run.start")
+        drill_record.append(record, drill.id, drill_record.CRASHED.model_copy(update={"status": "recovered"}))
+        record.append("run.end")
+    k8sha(f"{PACK} {options}")
+    output = k8sha(f"{VERIFY} --original drill")
+    assert "Inconclusive: 0 of 2 objectives met. The drill was killed" in output
+    assert output.count("lines, head") == 2
+
+
 def test_bad_input_has_a_remedy(monkeypatch: pytest.MonkeyPatch) -> None:
     """A wrong key, no browser, a record that is still written."""
     path = write_drill(DRILL)
