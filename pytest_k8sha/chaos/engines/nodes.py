@@ -110,13 +110,13 @@ class NodesEngine:
         return Observation(holds=bool(nodes) or None, seen=f"{len(nodes)} nodes are Ready and take pods")
 
     def inject(self, plan: Plan) -> None:
-        action, faults = plan.order.spec.action, self._cluster.faults
+        action = plan.order.spec.action
         for target in plan.targets:
             match action:
                 case "stop":
-                    faults.stop_heartbeat(target.name)
+                    self._cluster.faults.stop_heartbeat(target.name)
                 case "stop-kubelet":
-                    faults.stop_kubelet(target.name)
+                    self._cluster.faults.stop_kubelet(target.name)
                 case "cordon" | "drain":
                     self._cordon(target.name)
                 case _:
@@ -146,10 +146,13 @@ class NodesEngine:
         return True
 
     def recover(self, plan: Plan) -> None:
-        faults = self._cluster.faults
-        ways_back = {"stop": faults.resume_heartbeat, "stop-kubelet": faults.start_kubelet}
-        give_back = ways_back.get(plan.order.spec.action, self._uncordon)
-        plan.undo_each(lambda target: give_back(target.name))
+        match plan.order.spec.action:
+            case "stop":
+                plan.undo_each(lambda target: self._cluster.faults.resume_heartbeat(target.name))
+            case "stop-kubelet":
+                plan.undo_each(lambda target: self._cluster.faults.start_kubelet(target.name))
+            case _:  # requests alone, which a cluster without a provider's faults takes too
+                plan.undo_each(lambda target: self._uncordon(target.name))
 
     # --- cordon and drain --------------------------------------------------------------------------------------------
 
