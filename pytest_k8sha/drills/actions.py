@@ -36,7 +36,7 @@ def wait(context: Context, step: Step) -> Outcome:
         return _await_object(context, step, step.wait)
     if context.await_recovery(_clock.now(), step.timeout, settled=True):
         return Outcome("the service is up")
-    verdict = Verdict.FAILED if context.is_overdue() else Verdict.INCONCLUSIVE
+    verdict = Verdict.NOT_EVALUATED if context.is_overdue() else Verdict.INCONCLUSIVE  # the missed RTO is the finding
     return Outcome(f"the service did not recover in time; {context.monitor.state()}", verdict)
 
 

@@ -93,13 +93,14 @@ class Context:
             return None
 
     def await_recovery(self, since: float, timeout: float, *, settled: bool = False) -> bool:
-        """Whether the service is up. The wait also ends when the current outage has certainly missed the RTO."""
-        recovered = False
+        """Whether the service is up. The wait also ends when the outage has missed the RTO and goes on; a repair
+        that was made just before gets some seconds to show."""
+        recovered, grace = False, _clock.now() + self.monitor.stable
 
         def is_decided() -> bool:
             nonlocal recovered
             recovered = self.monitor.is_up(since, settled=settled)
-            return recovered or self.is_overdue()
+            return recovered or (self.monitor.first_failure(grace) is not None and self.is_overdue())
 
         self.wait(is_decided, timeout, interval=0.2)
         return recovered

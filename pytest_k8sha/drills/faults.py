@@ -93,6 +93,8 @@ class ExperimentStep:
         order, report, identifier = experiment.order, experiment.report, step_id(self._location)
         plan = Plan(order, report.targets)
         nodes = {(self._cluster.name, t.name) for t in plan.targets if order.spec.nodes and order.spec.action == "stop"}
+        if phase.name in {"inject", "prove"} and phase.ok is False:
+            context.recorder.event("deviation", f"the fault was not proved: {phase.said}", step=identifier)
         match phase.name, phase.ended is not None:
             case "inject", False:
                 self._fault.start, context.fault = now, self._fault
