@@ -38,9 +38,16 @@ class Retries:
         self._resting: dict[str, tuple[_clock.Deadline, str]] = {}
         self._lock = threading.Lock()
 
+    @property
+    def server_down(self) -> bool:
+        """Whether the last few requests were all lost."""
+        return self._losses[_SERVER] >= GROUP_LOSSES
+
     def send(self, method: str, path: str, request: Callable[[], T]) -> T:
-        """Calls ``request`` again after 429, 5xx and a broken connection. Health endpoints are asked once."""
-        if not self.enabled or not path.startswith(("/api", "/version")):
+        """Calls ``request`` again after 429, 5xx and a broken connection. Health endpoints are asked once, and dry
+        runs are sent once: their 500 is the answer of a webhook that fails closed."""
+        reads = path.startswith(("/api", "/version")) if method == "GET" else path.endswith("reviews")
+        if not (self.enabled and reads):
             return request()
         group, pauses = "/".join(path.split("/")[:3]), iter(PAUSES)
         for scope in (_SERVER, group):

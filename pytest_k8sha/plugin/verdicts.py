@@ -203,6 +203,8 @@ class Verdicts:
                 report.sections.append((f"k8sha: what stands out on cluster {name}", state.with_log))
         if not case.cluster or not self.session.begun or self.session.dead(case.cluster):
             return
+        if any(retries.server_down for retries in self._retrying):
+            return  # each diagnosis would wait for its time-outs
         diagnostics = examine(self.session, case)
         if diagnostics:
             data["diagnostics"] = diagnostics.data

@@ -26,7 +26,7 @@ def enabled() -> Retries:
     return retries
 
 
-def attempts(retries: Retries, error: Exception, path: str = "/api/v1/pods") -> int:
+def attempts(retries: Retries, error: Exception, path: str = "/api/v1/pods", method: str = "GET") -> int:
     sent = []
 
     def request() -> None:
@@ -34,7 +34,7 @@ def attempts(retries: Retries, error: Exception, path: str = "/api/v1/pods") -> 
         raise error
 
     with suppress(RequestError):
-        retries.send("GET", path, request)
+        retries.send(method, path, request)
     return len(sent)
 
 
@@ -45,13 +45,16 @@ def test_only_a_busy_server_is_asked_again(monkeypatch: pytest.MonkeyPatch) -> N
     assert (attempts(enabled(), status(429, 1)), pauses) == (4, [1, 1, 2])
     assert {attempts(enabled(), error) for error in (status(403), status(429, 3600), TIMEOUT)} == {1}
     assert attempts(enabled(), status(500), "/readyz") == attempts(Retries(), status(500)) == 1
+    assert attempts(enabled(), status(500), method="POST") == 1
 
 
 def test_a_group_that_hangs_is_left_alone_and_others_are_not(monkeypatch: pytest.MonkeyPatch) -> None:
     """For a while."""
     retries, metrics = enabled(), "/apis/metrics.k8s.io/v1beta1/pods"
     assert sum(attempts(retries, TIMEOUT, metrics) for _ in range(100)) == 3
+    assert retries.server_down
     assert attempts(retries, status(404)) == 1
+    assert not retries.server_down
     later = _clock.now() + module.REST
     monkeypatch.setattr(_clock, "now", lambda: later)
     assert attempts(retries, TIMEOUT, metrics) == 1
