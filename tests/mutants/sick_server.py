@@ -25,14 +25,27 @@ from pytest_k8sha.providers.local.certs import Authority, write
 KINDS = {"500": 0.4, "429": 0.35, "reset": 0.2, "hang": 0.05}
 """The faults by their share; a hang costs its client the whole time-out."""
 HOP = {"connection", "keep-alive", "transfer-encoding", "content-length", "host", "upgrade", "te", "trailer"}
-SAID = {"500": ("InternalError", "the proxy says so"), "429": ("TooManyRequests", "the proxy says so")}
+SAID = {
+    "500": ("InternalError", "the proxy says so"),
+    "429": ("TooManyRequests", "the proxy says so"),
+    "401": ("Unauthorized", "Unauthorized"),
+}
 
 
 class Handler(BaseHTTPRequestHandler):
     """One connection of a client."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
     server: Any
+
+    def handle(self) -> None:
+        self.upstreams: dict[bool, http.client.HTTPSConnection] = {}
+        try:
+            super().handle()
+        finally:
+            for upstream in self.upstreams.values():
+                upstream.close()
 
     def handle_one_request(self) -> None:
         try:
@@ -43,7 +56,7 @@ class Handler(BaseHTTPRequestHandler):
     def _serve(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         fault, late = self.server.draw()
-        answer = self._forward(body) if not fault or late else None
+        answer = self._forward(body) if fault in {"", "slow", "truncated"} or late else None
         match fault:
             case "reset":
                 self.close_connection = True
@@ -52,18 +65,25 @@ class Handler(BaseHTTPRequestHandler):
             case "hang":
                 self.close_connection = True
                 self.server.hold.wait(self.server.patience)
-            case "500" | "429":
+            case "500" | "429" | "401":
+                retry_after = [("Retry-After", "1")] if fault == "429" else []
                 reason, message = SAID[fault]
                 status = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": reason}
                 content = json.dumps({**status, "message": message, "code": int(fault)}).encode()
-                self._answer(int(fault), [("Content-Type", "application/json")], content)
+                self._answer(int(fault), [("Content-Type", "application/json"), *retry_after], content)
+            case "slow" if answer:
+                self.server.hold.wait(2)
+                self._answer(*answer)
+            case "truncated" if answer:
+                self.close_connection = True
+                self._answer(*answer, share=0.5)
             case _:
                 assert answer is not None
                 self._answer(*answer)
 
     def _forward(self, body: bytes) -> tuple[int, list[tuple[str, str]], bytes]:
         token = "Authorization" in self.headers
-        upstream = self.server.connect(known=not token)
+        upstream = self.upstreams.pop(token, None) or self.server.connect(known=not token)
         try:
             upstream.putrequest(self.command, self.path, skip_accept_encoding=True)
             for name, value in self.headers.items():
@@ -75,9 +95,12 @@ class Handler(BaseHTTPRequestHandler):
             upstream.endheaders(body)
             response = upstream.getresponse()
             headers = [(n, v) for n, v in response.getheaders() if n.lower() not in HOP]
-            return response.status, headers, response.read()
-        finally:
+            content = response.read()
+        except BaseException:
             upstream.close()
+            raise
+        self.upstreams[token] = upstream
+        return response.status, headers, content
 
     def _who(self) -> list[tuple[str, str]]:
         subject = dict.fromkeys(["organizationName", "commonName"], ())
@@ -90,13 +113,13 @@ class Handler(BaseHTTPRequestHandler):
         groups = [("X-Remote-Group", group) for group in (*subject["organizationName"], "system:authenticated")]
         return [("X-Remote-User", subject["commonName"][0]), *groups]
 
-    def _answer(self, status: int, headers: list[tuple[str, str]], content: bytes) -> None:
+    def _answer(self, status: int, headers: list[tuple[str, str]], content: bytes, share: float = 1) -> None:
         self.send_response_only(status)
         for name, value in headers:
             self.send_header(name, value)
         self.send_header("Content-Length", str(len(content)))
         self.end_headers()
-        self.wfile.write(content)
+        self.wfile.write(content[: int(len(content) * share)])
 
     def log_message(self, *args: Any) -> None:
         """Says nothing."""
@@ -121,7 +144,9 @@ class SickServer:
 
     def __init__(self, upstream: str, pki: Path, folder: Path, *, seed: int, patience: float) -> None:
         write(folder, "sick", Authority.load(pki).issue("sick", hosts=("127.0.0.1", "localhost")))
-        self.share = 0.0
+        self.share, self.kinds = 0.0, KINDS
+        self.after = 0
+        """So many requests are served before the first fault."""
         self.faults: Counter[str] = Counter()
         self.served = 0
         self._random, self._lock = random.Random(seed), threading.Lock()  # noqa: S311 - faults, no secrets
@@ -142,9 +167,9 @@ class SickServer:
     def _draw(self) -> tuple[str, bool]:
         with self._lock:
             self.served += 1
-            if self._random.random() >= self.share:
+            if self.served <= self.after or self._random.random() >= self.share:
                 return "", False
-            (kind,) = self._random.choices(list(KINDS), list(KINDS.values()))
+            (kind,) = self._random.choices(list(self.kinds), list(self.kinds.values()))
             self.faults[kind] += 1
             return kind, self._random.random() < 0.5
 
