@@ -6,6 +6,7 @@ A YAML file that a fleet file names by ``failover``, or ``--k8sha-failover``. Th
 
 from __future__ import annotations
 
+import re
 import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Self
@@ -37,6 +38,16 @@ def _listener(value: str) -> str:
     return value
 
 
+def _pattern(value: str) -> str:
+    try:
+        groups = re.compile(value).groups
+    except re.error as error:
+        raise ValueError(f"{value!r} is no regular expression: {error}") from error
+    if groups != 1:
+        raise ValueError(f"{value!r} has {groups} groups; put the member's name in one, such as 'served by (\\w+)'")
+    return value
+
+
 def _action(value: object) -> object:
     return [value] if isinstance(value, str) else value
 
@@ -61,12 +72,21 @@ class Service(Part):
     """The service as its users know it."""
 
     url: Url = Field(
-        description="where it is used. PUT URL/BOOK/NUMBER takes a payload, GET URL/BOOK/NUMBER gives it back, GET "
+        description="where it is used: any page that answers GET, or a ledger. There "
+        "PUT URL/BOOK/NUMBER takes a payload, GET URL/BOOK/NUMBER gives it back, GET "
         "URL/BOOK gives all of a book as a JSON object or a list of pairs, DELETE URL/BOOK removes it"
     )
     header: str = Field(
         default="X-Member", description="the header by which each answer names the member that it comes from"
     )
+    body: Annotated[str, AfterValidator(_pattern)] | None = Field(
+        default=None, description="without a ledger: a regular expression whose group is the member's name in an answer"
+    )
+    ledger: bool | None = Field(
+        default=None, description="whether it takes numbered writes; left out, the answer to one PUT decides"
+    )
+    rate: float | None = Field(default=None, ge=2, le=100, description="reads, and writes, a second (default: 10)")
+    timeout: Seconds = Field(default=1.0, gt=0, le=60, description="a request that takes longer has failed")
 
 
 class Loss(Part):

@@ -19,6 +19,12 @@ AWAY = "Read what the mechanism says of itself and of its health checks, and men
 
 
 @pytest.fixture(scope="session")
+def _takes_writes(failover: DrillEnvironment) -> None:
+    """Nothing is taken away for a check of data that the service does not have."""
+    service_failover.require_ledger(failover.no_ledger)
+
+
+@pytest.fixture(scope="session")
 def cluster_lost(failover: DrillEnvironment) -> Trial:
     return scenarios.lose(failover, cluster_faults.CLUSTER)
 
@@ -123,7 +129,7 @@ def test_answers_are_lost(failover: DrillEnvironment, answers_lost: Trial, judge
     controls=DRILL,
     clusters=2,
 )
-@pytest.mark.usefixtures("failover")
+@pytest.mark.usefixtures("_takes_writes")
 def test_one_writes(request: pytest.FixtureRequest, judge: Judge) -> None:
     for part in (
         cluster_faults.WORKLOAD,
@@ -151,6 +157,7 @@ def test_one_writes(request: pytest.FixtureRequest, judge: Judge) -> None:
     controls=DRILL,
     clusters=2,
 )
+@pytest.mark.usefixtures("_takes_writes")
 def test_little_is_lost(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
     service_failover.little_lost(judge, workload_lost, failover.plan.objectives)
 
@@ -165,6 +172,7 @@ def test_little_is_lost(failover: DrillEnvironment, workload_lost: Trial, judge:
     controls=DRILL,
     clusters=2,
 )
+@pytest.mark.usefixtures("_takes_writes")
 def test_the_failback_keeps_data(workload_lost: Trial, judge: Judge) -> None:
     service_failover.data_kept(judge, workload_lost)
 

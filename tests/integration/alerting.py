@@ -27,7 +27,7 @@ CANNOT = 75
 LOST = 'up{job="api"} == 0'
 EVERY = "2s"
 RULES: Mapping[str, Mapping[str, str]] = {
-    "ClusterUnreachable": {"for": "4s"},
+    "ClusterUnreachable": {"for": "2s"},
     "ClusterMisspelt": {"expr": 'up{job="apiserver"} == 0'},
     "ClusterForEver": {"keep_firing_for": "1h"},
     "ClusterHushed": {},

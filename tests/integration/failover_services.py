@@ -10,12 +10,45 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha import _clock
-from pytest_k8sha.failover.example.service import Service, serve
+from pytest_k8sha.failover.example.service import ConfigMapRecords, Service, serve
 from pytest_k8sha.failover.example.settings import Settings
 from pytest_k8sha.failover.http_server import Request, Response
 
 MORE = 2.0
 """Seconds."""
+
+
+class MemoryRecords(ConfigMapRecords):
+    """Records that cost the API server one read a second, and are lost with it all the same."""
+
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
+        self._texts: dict[str, str] = {}
+        self._checked = _clock.Deadline(0)
+
+    def well(self) -> None:
+        if self._checked.passed:
+            super().well()
+            self._checked = _clock.Deadline(1.0)
+
+    def put(self, name: str, text: str) -> None:
+        self.well()
+        self._texts[name] = text
+
+    def get(self, name: str) -> str | None:
+        self.well()
+        return self._texts.get(name)
+
+    def all(self, book: str = "") -> dict[str, str]:
+        self.well()
+        return {name: text for name, text in dict(self._texts).items() if book in {"", name.rpartition("-")[0]}}
+
+    def drop(self, name: str) -> None:
+        self._texts.pop(name, None)
+
+    def clear(self, book: str) -> None:
+        for name in self.all(book):
+            self.drop(name)
 
 
 class TwoWriters(Service):
@@ -80,4 +113,4 @@ WRONG = {"two-writers": TwoWriters, "forgets": Forgets, "behind": Behind, "doubl
 if __name__ == "__main__":
     *words, file = sys.argv[1:]
     kind = type("Wrong", tuple(one for word, one in WRONG.items() if word in words) or (Service,), {})
-    serve(Settings(**json.loads(Path(file).read_text())), kind)
+    serve(Settings(**json.loads(Path(file).read_text())), kind, MemoryRecords)

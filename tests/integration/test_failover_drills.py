@@ -44,13 +44,17 @@ from pytest_k8sha.settings import Settings
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.integration import alerting
 from tests.mutants.proofs import marked
+from tests.plain_shop import plain_shop
 
 ROOT = Path(__file__).parents[2]
 SUITE = ROOT / "suites" / "failover" / "test_failover.py"
 CHECKS = Catalogue.of([SUITE])
 MUTANTS = {m.name: m for m in mutants.load([ROOT / "fixtures" / "mutants" / "failover-drills"]).values()}
 BROKEN = "tests.integration.failover_services"
-ORDERS = ["east=local,nodes=1", "west=local,nodes=1"]
+SMALL = "nodes=0,leader-elect=false"
+ORDERS = [f"{name}=local,{SMALL}" for name in ("east", "west")]
+LIGHT = {"service": {"rate": 5}}
+"""Half of the usual requests: each write of the example is a ConfigMap in both clusters."""
 TIMEOUT = 900.0
 TOLD = ("FLT-ALR-001", "FLT-ALR-002")
 LOSSES = {"FLT-LOS-001", "FLT-LOS-002", "FLT-LOS-003", "FLT-PTH-001", "FLT-PTH-002"}
@@ -115,11 +119,17 @@ class Pair:
             words = tuple(mutant.base for mutant in group if mutant.base != "good")
             folder = self.folder / word
             with ExitStack() as stack:
-                if word in {"alerts", "unheard"}:
-                    told = stack.enter_context(self.told(word, heard=word == "alerts")) + told
+                if any("alerts" in patch for patch in told):
+                    told = stack.enter_context(self.told(word, heard=word != "unheard")) + told
+                    told = [patch for patch in told if not (self.untold and "alerts" in patch)]
                 world = stack.enter_context(
                     ExampleEnvironment(
-                        self.clusters, folder, gate=gate, plan_patches=told, service=BROKEN, service_args=words
+                        self.clusters,
+                        folder,
+                        gate=gate,
+                        plan_patches=[LIGHT, *told],
+                        service=BROKEN,
+                        service_args=words,
                     )
                 )
                 checks = sorted({check for mutant in group for check in mutant.checks})
@@ -155,21 +165,22 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
             keeper.drop(name)
 
 
-@pytest.fixture(scope="module")
-def world(pair: Pair) -> Iterator[ExampleEnvironment]:
-    """The example as it should be."""
-    with (
-        pair.told("good") as alerts,
-        ExampleEnvironment(pair.clusters, pair.folder / "good", plan_patches=alerts) as found,
-    ):
-        yield found
+@pytest.fixture
+def world(pair: Pair, tmp_path: Path) -> Iterator[ExampleEnvironment]:
+    """The example as it should be. It ends with its test, so that it does not load the machine beside the mutants."""
+    with ExampleEnvironment(pair.clusters, tmp_path, plan_patches=[LIGHT]) as example:
+        yield example
 
 
 @pytest.mark.proof
-def test_every_check_passes_on_the_example(pair: Pair, world: ExampleEnvironment) -> None:
+def test_every_check_passes_on_the_example(pair: Pair) -> None:
     """All of them in one run, one disaster after the other. Each recovery is recorded by its parts as well, and they
     come to the time that users felt."""
-    results = pair.judged(world.plan, "good", list(CHECKS.checks))
+    with (
+        pair.told("good") as alerts,
+        ExampleEnvironment(pair.clusters, pair.folder / "good", plan_patches=[LIGHT, *alerts]) as world,
+    ):
+        results = pair.judged(world.plan, "good", list(CHECKS.checks))
     wrong = {check: (r["verdict"], r["reason"]) for check, r in results.items() if r["verdict"] != "passed"}
     untold = {check for check in wrong if pair.untold and check in TOLD}
     assert set(wrong) == untold, wrong
@@ -221,11 +232,23 @@ def _records(pair: Pair) -> dict[str, set[str]]:
     }
 
 
-def test_one_cluster_under_two_names_is_refused(pair: Pair, world: ExampleEnvironment) -> None:
+def test_one_cluster_under_two_names_is_refused(pair: Pair, tmp_path: Path) -> None:
     """Nothing fails over from a cluster to itself, and nothing is tried."""
     east = pair.clusters["east"]
-    with pytest.raises(DuplicateCluster, match="west is the same cluster as east"):
-        DrillEnvironment.open({"east": east, "west": east}, world.plan, pair.folder)
+    with plain_shop(tmp_path) as shop, pytest.raises(DuplicateCluster, match="west is the same cluster as east"):
+        DrillEnvironment.open({"east": east, "west": east}, shop.plan(), pair.folder)
+
+
+def test_a_plain_web_service_fails_over(pair: Pair, tmp_path: Path) -> None:
+    """Reads prove the recovery and the switch, checks of data are not evaluated, and nothing is left behind."""
+    expected = dict.fromkeys(("FLT-LOS-003", "FLT-SWI-002"), "passed")
+    expected |= dict.fromkeys(("FLT-DAT-001", "FLT-DAT-002", "FLT-FNC-001"), "not evaluated")
+    with plain_shop(tmp_path) as shop:
+        results = pair.judged(shop.plan({"rto": "1m", "pause": "5s"}, rate=20), "plain", list(expected))
+    assert {check: result["verdict"] for check, result in results.items()} == expected, results
+    assert all("a PUT was answered with 501" in result["reason"] for result in results.values())
+    assert {"RTO", "RTA detect"} <= results["FLT-LOS-003"]["measures"].keys()
+    assert (shop.methods["PUT"], shop.methods["DELETE"], shop.active) == (1, 0, "east")
 
 
 def test_an_object_says_who_serves(pair: Pair) -> None:

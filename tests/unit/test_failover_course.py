@@ -166,8 +166,7 @@ def test_a_loss_that_is_felt_late_is_felt(square: Square, monkeypatch: pytest.Mo
     """The service goes on for a while without its API servers, until its lease runs out: they stay lost, and nobody
     takes over."""
     hasty(square)
-    monkeypatch.setattr(scenarios, "_MORE", 0.5)
-    monkeypatch.setattr(scenarios, "TIMEOUT", 0.25)
+    monkeypatch.setattr(scenarios, "_MORE", -0.25)
     town: Any = square.mechanism
 
     def lose() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import _clock
@@ -11,6 +12,8 @@ from pytest_k8sha._wait import eventually
 from pytest_k8sha.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.failover.drills import cluster_faults
 from pytest_k8sha.failover.drills.alert_watch import AlertWatch
+from pytest_k8sha.failover.drills.ledger_detection import missing_ledger
+from pytest_k8sha.failover.drills.read_traffic import ReadTraffic
 from pytest_k8sha.failover.drills.traffic import Traffic
 from pytest_k8sha.failover.mechanisms.base import Guarded, MechanismFailed, SwitchRefused
 from pytest_k8sha.failover.mechanisms.factory import mechanism
@@ -72,8 +75,15 @@ class DrillEnvironment:
         """The loss of a part of a member."""
         return cluster_faults.experiment(self.clusters[name], self.plan.members[name], part, self.base)
 
+    @cached_property
+    def no_ledger(self) -> str:
+        """Why the service gets reads alone; empty where it takes writes. Raises as `missing_ledger`."""
+        return missing_ledger(self.plan.service, self.clusters[self.first])
+
     def traffic(self) -> Traffic:
         """Users, and the clients beside the two members."""
+        if self.no_ledger:
+            return ReadTraffic(self.plan, self.mechanism, self.folder, self.clusters[self.first])
         beside = {name: url for name in (self.first, self.second) if (url := self.plan.members[name].url)}
         return Traffic(self.plan.service, beside, self.folder, self.clusters[self.first])
 

@@ -56,8 +56,8 @@ _SOON = 10.0
 class Store(HttpStore):
     """Notes which member answered each write, and the last reading, by a header of the answer."""
 
-    def __init__(self, url: str, header: str) -> None:
-        super().__init__(url, timeout=TIMEOUT)
+    def __init__(self, url: str, header: str, timeout: float = TIMEOUT) -> None:
+        super().__init__(url, timeout=timeout)
         self._header = header.lower()
         self.members: dict[int, str] = {}
         self.reader = ""
@@ -82,7 +82,10 @@ class Writes:
         """What was acknowledged so far. Raises `Inconclusive` when an answer did not name its member."""
         acks = taken(list(self.ledger.attempts.values()), lambda seq: self.store.members.get(seq, ""))
         if not all(ack.member for ack in acks):
-            raise Inconclusive(f"{self.url} does not say which member acknowledged a write")
+            raise Inconclusive(
+                f"{self.url} does not say which member acknowledged a write",
+                remedy="send its name in the header that service.header names, or set service.ledger: false",
+            )
         return acks
 
     def answered(self, after: float, before: float) -> int:
@@ -127,19 +130,32 @@ class Traffic:
     _stack: ExitStack = field(default_factory=ExitStack)
     _records: dict[str, list[Record]] = field(default_factory=dict)
     _unread: K8shaError | None = None
+    by_status: bool = False
+    """Answers do not name their member: only the status of the mechanism does."""
+
+    @property
+    def rate(self) -> float:
+        return self.service.rate or RATE
+
+    @property
+    def timeout(self) -> float:
+        return self.service.timeout
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
             stack.enter_context(self._books())
-            self.users = self._writes(stack, self.service.url, self.book, RATE)
+            self.users = self._writes(stack, self.service.url, self.book, self.rate)
             first = eventually(self._first, what="a write is acknowledged", timeout=_START, interval=0.02)
             header = f"header:{self.service.header}"
             target = Target(f"{self.service.url.rstrip('/')}/{self.book}/{first}", instance=header, fresh=True)
             self.probe: Probe = stack.enter_context(
-                availability(target, rate=RATE, timeout=TIMEOUT, settle=_START, journal=self.cluster.guard.journal)
+                availability(
+                    target, rate=self.rate, timeout=self.timeout, settle=_START, journal=self.cluster.guard.journal
+                )
             )
             self.neighbours = {
-                name: self._writes(stack, url, f"{self.book}-{name}", BESIDE) for name, url in self.beside.items()
+                name: self._writes(stack, url, f"{self.book}-{name}", min(BESIDE, self.rate / 2))
+                for name, url in self.beside.items()
             }
             began = _clock.now()
             self.until(lambda: sum(a.invoked > began for a in self.acks()) >= ENOUGH, _START, "users are served")
@@ -170,8 +186,9 @@ class Traffic:
         book_url = f"{url.rstrip('/')}/{book}"
         ledger = Ledger.open(self.folder / f"{book}.ledger")
         stack.callback(ledger.close)
-        store = Store(book_url, self.service.header)
-        writer = stack.enter_context(LedgerWriter(ledger, store, rate=rate, threads=THREADS))
+        store = Store(book_url, self.service.header, self.timeout)
+        threads = max(THREADS, min(int(1.2 * rate * self.timeout), 10 * THREADS))
+        writer = stack.enter_context(LedgerWriter(ledger, store, rate=rate, threads=threads))
         return Writes(ledger, store, book_url, writer)
 
     def _first(self) -> int:
@@ -179,11 +196,31 @@ class Traffic:
 
     def until(self, condition: Callable[[], object], timeout: float, what: str) -> None:
         """Raises `WaitTimeout`."""
-        eventually(condition, what=what, timeout=timeout, interval=0.05, growth=1.0)
+
+        def holds() -> object:
+            self._poll()
+            return condition()
+
+        eventually(holds, what=what, timeout=timeout, interval=min(0.2, 1 / self.rate), growth=1.0)
+
+    def _poll(self) -> None:
+        """Called before each evaluation of a condition."""
 
     def acks(self) -> list[AcknowledgedWrite]:
         """Of all clients."""
         return [ack for writes in self.sorts.values() for ack in writes.acks()]
+
+    def answers(self) -> list[AcknowledgedWrite]:
+        """The requests of users that show which member serves them: their acknowledged writes."""
+        return self.users.acks()
+
+    def write_outage(self) -> Outage:
+        return self.users.outage(self.probe.faults)
+
+    def taken_over(self, first: str, fault: Fault) -> bool:
+        """Whether users are served by another member for good. As long as the first one still serves, it may feel its
+        loss later, as when a lease runs out."""
+        return any(a.member != first and a.invoked > fault.start for a in self.answers()) and self.served(fault)
 
     @property
     def sorts(self) -> dict[str, Writes]:
@@ -192,7 +229,7 @@ class Traffic:
 
     def served(self, fault: Fault) -> bool:
         """Whether users are served for good again since a fault, both when they read and when they write."""
-        reads, writes = self.probe.outage(), self.users.outage(self.probe.faults)
+        reads, writes = self.probe.outage(), self.write_outage()
         return reads.recovery_of(fault).bounded and writes.recovery_of(fault).bounded
 
     def losses(self, inject: Interval) -> dict[str, Loss]:

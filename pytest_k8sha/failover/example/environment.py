@@ -39,13 +39,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.fleet.cluster import Cluster
 
 SERVICE = "pytest_k8sha.failover.example.service"
-PATIENCE = 2.0
+PATIENCE = 4.0
 """Seconds for each request of a member."""
 
 QUICK = {"every": "300ms", "timeout": "1s", "lease": "3s", "cooldown": "6m", "failbackAfter": "1s"}
 """The reference mechanism with shorter times than in production, so that a trial is quick."""
 
-OBJECTIVES = {"rto": "1m", "errors": "50%", "window": "2m", "pause": "15s", "calm": "5m", "failback": "90s"}
+OBJECTIVES = {"rto": "1m", "errors": "50%", "window": "2m", "pause": "8s", "calm": "5m", "failback": "90s"}
 """Far above what a quiet machine needs: a few seconds."""
 _START = 60.0
 
@@ -231,7 +231,7 @@ def _plan(
         }
     gate = {"listen": f"127.0.0.1:{users}", "control": f"127.0.0.1:{control}", "token": "token", **QUICK}
     return {
-        "service": {"url": f"http://127.0.0.1:{users}/books"},
+        "service": {"url": f"http://127.0.0.1:{users}/books", "ledger": True, "timeout": "3s"},
         "members": members,
         "objectives": dict(OBJECTIVES),
         "mechanism": {"gate": gate},

@@ -268,14 +268,16 @@ def _digest(text: str) -> str:
     return sha256(text.encode()).hexdigest()
 
 
-def serve(settings: Settings, kind: type[Service] = Service) -> None:
+def serve(
+    settings: Settings, kind: type[Service] = Service, records: type[ConfigMapRecords] = ConfigMapRecords
+) -> None:
     """Until the process ends."""
     private = Path(settings.private)
     run = Run(id=settings.run, owner="example", expires=int(_clock.epoch()) + 86400)
     guard = Guard(cluster=settings.member, ceiling=Impact.DISRUPT, run=run)
     connect = kubeconfig.load(settings.kubeconfig, settings.context).connector(private)
     client = Client(connect, guard=guard, private=private, who="example")
-    service = kind(settings, ConfigMapRecords(client, settings.namespace, settings.patience))
+    service = kind(settings, records(client, settings.namespace, settings.patience))
     server = Server(settings.listen, service.answer, threads=48)
 
     def renew() -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.failover.drills.read_traffic import NAME_THE_MEMBER
 from pytest_k8sha.failover.drills.recovery_phases import parts
 from pytest_k8sha.failover.drills.scenarios import LONGER
-from pytest_k8sha.failover.drills.traffic import RATE
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.probes.split_brain import writer_terms
@@ -22,29 +22,55 @@ if TYPE_CHECKING:
     from pytest_k8sha.probes.split_brain import AcknowledgedWrite
 
 
+def require_ledger(no_ledger: str) -> None:
+    """Raises `NotEvaluated` for a service that takes no writes."""
+    if no_ledger:
+        raise NotEvaluated(
+            f"the service has no ledger ({no_ledger})",
+            remedy="let service.url take numbered writes, as `k8sha schema failover` describes",
+        )
+
+
+def _skip_data(judge: Judge, trial: Trial) -> None:
+    judge.skip("the data", f"data loss was not measured, since the service has no ledger ({trial.no_ledger})")
+
+
+def _require_standby(trial: Trial) -> None:
+    if trial.balanced or (trial.no_ledger and trial.shared):
+        raise NotEvaluated("the members share the reads, and without a ledger no request shows which one is active")
+
+
 def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Users can read and write again in time, and find their data; what was lost was measured to be lost."""
     for report in trial.reports:
         judge.ok(f"{report.title}: {trial.first}", report.effect)
-    serving = sorted({ack.member for ack in trial.acks["users"] if ack.invoked > trial.inject.hi})
-    judge.ok("who wrote afterwards", ", ".join(serving)) if serving else None
+    restored = trial.given.start if trial.given else float("inf")
+    serving = sorted({ack.member for ack in trial.acks["users"] if trial.inject.hi < ack.invoked < restored})
+    if serving:
+        source = ", by the status of the mechanism" if trial.by_status else ""
+        judge.ok(f"who {'answered' if trial.no_ledger else 'wrote'} afterwards", ", ".join(serving) + source)
+    if trial.no_ledger:
+        _skip_data(judge, trial)
     within(judge, "RTO", trial.recovery(), goals.rto, "look at what the mechanism says of itself, and at its log")
     try:
         parts(trial).measure(judge)
     except Inconclusive as error:
         judge.skip("the parts of the RTO", str(error))
     if verdict(trial.recovery(), goals.rto) is Verdict.FAILED and not trial.moved:
-        judge.bad("the mechanism", seen=f"{trial.second} never took over: it acknowledged no write of users")
+        nothing = "answered no read" if trial.no_ledger else "acknowledged no write"
+        judge.bad("the mechanism", seen=f"{trial.second} never took over: it {nothing} of users")
     if trial.given:
         within(judge, f"users, when {trial.first} came back", trial.waited(trial.given), goals.rto)
     judge.timelines.append(trial.timeline)
-    little_lost(judge, trial, goals)
+    if not trial.no_ledger:
+        little_lost(judge, trial, goals)
 
 
 def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Every acknowledged write is there, once and unaltered; else the data end close enough before the loss. This is
     checked while the first member is lost, and at the end: data that come back with the member were missing until
     then."""
+    require_ledger(trial.no_ledger)
     away = {f"users, while {trial.first} was lost": trial.away} if trial.away else {}
     if trial.given and not away:
         judge.unsure("the data", f"users could not read them while {trial.first} was lost")
@@ -74,9 +100,9 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
         judge.bad("users", seen="they were not served again, so that nothing bounds their errors")
         return
     end = trial.fault.start + goals.window
-    for operation, measured in (("reads", trial.reads), ("writes", trial.writes)):
+    for operation, measured in trial.outages.items():
         outage = replace(measured, samples=[sample for sample in measured.samples if sample.scheduled < end])
-        total = RATE * goals.window
+        total = trial.rate * goals.window
         share = Interval(min(1.0, outage.failed / total), min(1.0, (outage.failed + outage.missed) / total))
         judge.measure(f"errors of {operation}", 100 * share.hi, "%", 100 * share.lo, 100 * share.hi)
         summary = f"{outage.failed} of {outage.sent} failed: {100 * share.hi:.3g} % of those of {goals.window:g} s"
@@ -92,6 +118,7 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
 def one_writer(judge: Judge, trial: Trial) -> None:
     """A member that has lost the right to write does not write again while another one does; by the acknowledged writes
     of users and of the clients that bypass the mechanism."""
+    require_ledger(trial.no_ledger)
     acks = sorted((ack for some in trial.acks.values() for ack in some), key=lambda ack: ack.settled)
     home = trial.home
     away = [ack for ack in acks if ack.settled < home]
@@ -116,6 +143,7 @@ def one_writer(judge: Judge, trial: Trial) -> None:
 
 def data_kept(judge: Judge, trial: Trial) -> None:
     """Writes that other members took while the first one was away are there when it serves again."""
+    require_ledger(trial.no_ledger)
     loss, users = _losses(trial)["users"], trial.acks["users"]
     meanwhile = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
     if not meanwhile:
@@ -138,21 +166,26 @@ def data_kept(judge: Judge, trial: Trial) -> None:
 
 def calm(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """One failover, no second one while the first is young, and no data lost on the way."""
+    _require_standby(trial)
     _once(judge, trial, goals)
-    little_lost(judge, trial, goals)
+    if trial.no_ledger:
+        _skip_data(judge, trial)
+    else:
+        little_lost(judge, trial, goals)
 
 
 def _once(judge: Judge, trial: Trial, goals: Objectives) -> None:
+    verb = "served" if trial.no_ledger else "wrote"
     before = trial.returned.fault.start if trial.returned else float("inf")
     writer_turns = writer_terms([ack for ack in trial.acks["users"] if ack.settled < before])
     if len(writer_turns) < 2:
-        judge.unsure("the first failover", f"there was none: {_order(trial.acks['users'])} wrote all the time")
+        judge.unsure("the first failover", f"there was none: {_order(trial.acks['users'])} {verb} all the time")
         return
     if len(writer_turns) > 2:
         after = writer_turns[2].first.settled - writer_turns[1].first.settled
         judge.bad(
             "a second failover",
-            seen=f"{writer_turns[2].member} wrote again {after:.1f} s after {writer_turns[1].member} had taken over, "
+            seen=f"{writer_turns[2].member} {verb} again {after:.1f} s after {writer_turns[1].member} had taken over, "
             f"and {goals.calm:g} s of calm are wanted",
         )
         return
@@ -170,14 +203,16 @@ def _once(judge: Judge, trial: Trial, goals: Objectives) -> None:
 def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Objectives) -> None:
     """An order to switch to an unhealthy member moves no user. ``well`` is the same order while that member was
     healthy: a mechanism that does not work refuses nothing."""
+    _require_standby(trial)
+    requests = f"reads at {trial.second}" if trial.no_ledger else f"writes to {trial.second}"
     judge.control(well.moved, f"the same order moves users to {trial.second} while it is well")
     moved_writes = [ack for ack in trial.acks["users"] if ack.member == trial.second]
     reply = trial.refused or trial.failed or "the mechanism took the order"
-    summary = f"{len(moved_writes)} were acknowledged there; {reply}"
+    summary = f"{len(moved_writes)} were {'answered' if trial.no_ledger else 'acknowledged'} there; {reply}"
     if trial.failed and not moved_writes:
-        judge.unsure(f"writes to {trial.second}", f"whether the order was refused is not known: {trial.failed}")
+        judge.unsure(requests, f"whether the order was refused is not known: {trial.failed}")
     else:
-        judge.that(not moved_writes, f"writes to {trial.second}", seen=summary)
+        judge.that(not moved_writes, requests, seen=summary)
     within(
         judge, f"users, when {trial.second} was ordered to serve", trial.recovery(), goals.pause, "refuse such orders"
     )
@@ -189,25 +224,32 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
     if problem := trial.refused or trial.failed:
         judge.bad("the order", seen=f"it was not taken: {problem}")
         return
+    if trial.shared:
+        _require_standby(trial)
     back = trial.returned.fault.start if trial.returned else float("inf")
     after = trial.inject.hi + goals.pause
     writes = [ack.member for ack in trial.acks["users"] if after < ack.invoked and ack.settled < back]
     reads = [
         sample.instance for sample in trial.reads.samples if sample.ok and after < sample.sent and sample.done < back
     ]
-    for clients, description, members in (
-        ("who writes", "writes were acknowledged", writes),
-        ("who reads", "reads were answered", reads),
-    ):
+    groups = [("who writes", "writes were acknowledged", writes), ("who reads", "reads were answered", reads)]
+    if trial.no_ledger:
+        groups = [("who reads", "reads were answered", writes)]
+    for clients, description, members in groups:
         moved_count = members.count(trial.second)
         summary = f"{moved_count} {description} by {trial.second}, {len(members) - moved_count} still by {trial.first}"
         if trial.shared and members is reads:
             judge.skip(clients, f"the plan gives {trial.first} a share of the reads, whichever member serves")
+        elif trial.by_status and members and moved_count == len(members):
+            judge.unsure(clients, f"only the mechanism itself says that {trial.second} serves; {NAME_THE_MEMBER}")
         elif members:
             judge.that(moved_count == len(members), clients, seen=summary)
         else:
             judge.unsure(clients, f"no user got an answer between the pause of {goals.pause:g} s and the failback")
     within(judge, "the pause for users", trial.recovery(), goals.pause)
+    if trial.no_ledger:
+        _skip_data(judge, trial)
+        return
     for clients, loss in _losses(trial).items():
         judge.that(loss.clean, f"what was written by {clients}", seen=str(loss))
 
