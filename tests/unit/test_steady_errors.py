@@ -80,3 +80,10 @@ def test_a_workload_is_broken_only_for_certain(status: dict[str, Any], reason: s
     pod["status"] = {"containerStatuses": [{"name": "web", **status}]}
     failure = failure_of(inventory(web, pods=[pod]), web)
     assert (failure.reason if failure else None) == reason
+
+
+def test_a_workload_whose_pods_are_refused_is_broken() -> None:
+    """It has no pod that could give the reason."""
+    web = workload("web")
+    web.obj["status"] = {"conditions": [{"type": "ReplicaFailure", "status": "True", "message": "exceeded quota"}]}
+    assert "FailedCreate: exceeded quota" in str(failure_of(inventory(web), web))

@@ -31,7 +31,8 @@ def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
     if sum(map(is_ready, pods)) >= workload.replicas:
         return None
     unready = [pod for pod in pods if not is_ready(pod) and not is_terminated(pod)]
-    return next(filter(None, [*map(_crash_loop, unready), *map(_stuck, unready)]), None)
+    refusal = failures.of_creation(workload.obj, pods, [], []) if len(pods) < workload.replicas else None
+    return next(filter(None, [*map(_crash_loop, unready), *map(_stuck, unready), refusal]), None)
 
 
 def _crash_loop(pod: Object) -> Failure | None:
