@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.fleet.cluster import Cluster
 
 SERVICE = "pytest_k8sha.failover.example.service"
-PATIENCE = 4.0
-"""Seconds for each request of a member."""
+PATIENCE = 12.0
+"""Seconds for each request of a member. A standby that needs half of them for a copy may not take over."""
 
 QUICK = {"every": "300ms", "timeout": "1s", "lease": "3s", "cooldown": "6m", "failbackAfter": "1s"}
 """The reference mechanism with shorter times than in production, so that a trial is quick."""
@@ -162,6 +162,9 @@ class ExampleEnvironment:
             timeout=_START,
             accept=lambda status: status is not None and status.ready,
         )
+        first = next(iter(self._clusters))
+        if how.status().active != first:  # its process started later than that of the other member
+            eventually(lambda: how.switch(first), what=f"{first} serves", timeout=_START, accept=lambda _: True)
 
     def _run(self, stack: ExitStack, name: str, argv: list[str]) -> _process.Program:
         package = Path(plans.__file__).parents[2]
