@@ -437,3 +437,30 @@ def test_who_was_left_behind_is_found(square: Square, word: str, left: int, want
     verdict, reason = judge.conclude()
     assert verdict is wanted, reason
     assert {f.subject for f in judge.findings if f.verdict is verdict} >= {"who writes", "who reads"}
+
+
+@pytest.mark.parametrize("refuses", [True, False])
+def test_the_return_of_a_standby_is_not_the_order(
+    square: Square, monkeypatch: pytest.MonkeyPatch, refuses: bool
+) -> None:
+    """Requests that fail while the standby starts do not count for the order; an outage that it caused does."""
+    town: Any = square.mechanism
+
+    def switch(to: str) -> None:
+        if refuses:
+            raise SwitchRefused(f"{to} is not well")
+        town.sick = 0.0
+
+    def restore() -> None:
+        town.sick = 0.0
+        _clock.pause(0.2)
+        town.sick = inf
+
+    hasty(square)
+    monkeypatch.setattr(scenarios, "_MORE", 0.0)
+    monkeypatch.setattr(town, "switch", switch)
+    square.losses["west"] = Losing(lambda: None, restore)
+    trial = scenarios.refuse(square)
+    order, restored = trial.faults
+    assert trial.recovery().lo <= restored.start - order.start
+    assert refuses or trial.recovery().lo > square.plan.objectives.pause

@@ -113,6 +113,10 @@ def refuse(stage: DrillEnvironment) -> Trial:
                 live.hold(stage.plan.objectives.pause)
             with suppress(WaitTimeout):
                 traffic.until(lambda: traffic.served(mark.fault), patience, "users are served")
+            # What users feel from here on comes of the return, and not of the order.
+            restored = Fault(f"{stage.second} is given back", _clock.now())
+            traffic.probe.faults.append(restored)
+        restored.end = _clock.now()
         back = _back(stage, traffic)
     return _seen(stage, traffic, mark.fault.name, reports=[experiment.report], returned=back, **answer)
 
