@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.kube.selectors import text
-from pytest_k8sha.workloads import unmanaged_pods
+from pytest_k8sha.workloads import shared_claims, unmanaged_pods
 from pytest_k8sha.workloads.model import ALONE, RuleResult, budget_selects, subject
 
 if TYPE_CHECKING:
@@ -164,7 +164,9 @@ def rollout(inventory: Inventory) -> Iterator[RuleResult]:
                 ok=False,
                 seen="strategy Recreate: every update stops all replicas before the first new one starts",
                 rule=rule,
-                remedy="set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1",
+                remedy=shared_claims.qualified(
+                    workload, "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1"
+                ),
                 field="spec.strategy.type",
             )
             continue

@@ -7,7 +7,7 @@ from difflib import SequenceMatcher
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.kube.selectors import covers, selects, text
-from pytest_k8sha.workloads import unmanaged_pods
+from pytest_k8sha.workloads import shared_claims, unmanaged_pods
 from pytest_k8sha.workloads.model import ALONE, Inventory, RuleResult, Workload, age, subject
 
 if TYPE_CHECKING:
@@ -24,12 +24,13 @@ def replicas(inventory: Inventory, least: int) -> Iterator[RuleResult]:
             continue
         minimum = inventory.wanted(workload)
         scaled = minimum != workload.replicas
+        remedy = f"set the autoscaler's spec.minReplicas: {least}" if scaled else f"set spec.replicas: {least}"
         yield RuleResult(
             str(workload),
             ok=minimum >= least,
             seen=f"{minimum} replica{'s' if minimum != 1 else ''}" + (" at its autoscaler's minimum" if scaled else ""),
             rule=f"a service has {least} replicas or more",
-            remedy=f"set the autoscaler's spec.minReplicas: {least}" if scaled else f"set spec.replicas: {least}",
+            remedy=shared_claims.qualified(workload, remedy),
             field="spec.replicas",
         )
     yield from unmanaged_pods.left_out(inventory)

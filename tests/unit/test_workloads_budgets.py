@@ -163,3 +163,12 @@ def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int,
     both = [workload(name, replicas=4, labels={"app": "web"}) for name in ("stable", "canary")]
     results = budgets.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
     assert [result.ok for result in results] == [ok, ok]
+
+
+def test_a_single_writer_is_not_told_to_run_twice() -> None:
+    """The remedy for a database on one claim is replication."""
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "mysql"}}]
+    pod = {"containers": [{"name": "db", "ports": [{"containerPort": 3306}]}], "volumes": volumes}
+    (result,) = budgets.rollout(inventory(workload(replicas=1, pod=pod, strategy={"type": "Recreate"})))
+    assert result.remedy.startswith("replicate its data")
+    assert "claim mysql" in result.remedy
