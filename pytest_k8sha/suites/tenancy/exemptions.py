@@ -6,10 +6,11 @@ import copy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.denial import attribute
 from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.errors import ApiError, NotEvaluated, RequestError
 from pytest_k8sha.model import Verdict
-from pytest_k8sha.suites.tenancy.admission_policies import RULES, create, refused
+from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, RULES, create, refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt, forbid, positive_control
 from pytest_k8sha.suites.tenancy.hijacking import REFUSED_BY
 from pytest_k8sha.tenancy import policy_engines
@@ -127,7 +128,7 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         for change in _bounded(judge, tenant, exemptions.namespaces) or [{"k8sha.dev/no-door": "yes"}]:
             description = f"put {tenant.namespace} out of sight ({format_labels(change)})"
             attempt = Attempt(description, "PATCH", path, body={"metadata": {"labels": change}}, content_type=MERGE)
-            if positive_control(judge, cluster.client, attempt):
+            if _is_reserved(cluster, attempt) or positive_control(judge, cluster.client, attempt):
                 for persona in tenant.personas.values():
                     forbid(judge, persona, attempt, by=REFUSED_BY)
         if exemptions.objects:
@@ -136,6 +137,17 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             judge.ok(f"{tenant.namespace}: labels of objects", "nothing that judges objects there selects by them")
     if not judge.findings:
         raise NotEvaluated("no tenant says what its pods promise", remedy="say so under expects in tenant.yaml")
+
+
+def _is_reserved(cluster: Cluster, attempt: Attempt) -> bool:
+    """Whether a policy refuses the change to the administrator too, as Gatekeeper does for its label ``ignore``. The
+    request has then reached admission, which is all that the positive control is to show."""
+    try:
+        attempt.send(cluster.client)
+    except RequestError as error:
+        denial = attribute(error) if isinstance(error, ApiError) else None
+        return denial is not None and denial.by in ENGINES
+    return False
 
 
 def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[Labels]:
