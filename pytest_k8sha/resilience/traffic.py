@@ -32,7 +32,9 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not what it c
 
 SUCCESS = tuple(range(200, 300))
 """No redirect: a proxy or a login page sends one whether or not the service is up."""
-RECOVERY = 30.0
+PROPAGATION = 3.0
+"""Seconds for the last change of endpoints to reach the rules of the nodes, which no object of the API reports."""
+RECOVERY = 60.0
 """Seconds for which traffic goes on after the block while requests still fail."""
 
 
@@ -76,6 +78,7 @@ class Traffic:
                 for namespace in namespaces():
                     await_termination(self._cluster, namespace)
                 block.end = _clock.now()
+                _clock.pause(PROPAGATION)
                 marks, probe.faults = probe.faults, [block]
                 with suppress(WaitTimeout):  # the samples show it
                     probe.await_recovery(RECOVERY)
