@@ -12,6 +12,7 @@ import json
 import secrets
 import socket
 import ssl
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,12 @@ from pytest_k8sha.probes.sample import Outcome
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-OWN_TROUBLE = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL})
+OWN_TROUBLE = frozenset(
+    {errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EADDRINUSE}
+)
 """Errors of this machine: no file, no memory, no free port. They say nothing of the target."""
+
+SOURCE_PORTS = range(32768, 61000)
 
 KEPT = 8192
 """Characters of a body that are kept for a parser."""
@@ -116,6 +121,21 @@ class Address:
     kind: int = socket.SOCK_STREAM
     fresh: bool = False
     found: list[str] = field(default_factory=list)
+    source_index: int | None = None
+    """Where set, connections take `SOURCE_PORTS` in turn. The kernel may choose a port again within seconds, and a
+    node's connection tracking would then lead the new connection to the dead pod of the old one."""
+
+    def source(self, host: str) -> tuple[str, int] | None:
+        """The local address of the next connection; None leaves it to the kernel."""
+        if self.source_index is None or ":" in host:
+            return None
+        for _ in range(100):
+            self.source_index += 1
+            local = "0.0.0.0", SOURCE_PORTS[self.source_index % len(SOURCE_PORTS)]  # noqa: S104 - nothing listens
+            with suppress(OSError), socket.socket() as trial:
+                trial.bind(local)
+                return local
+        return None
 
     async def hosts(self) -> list[str]:
         """The addresses, in the resolver's order. Raises OSError while the name does not resolve."""
@@ -135,7 +155,14 @@ async def talk(
     for host in await address.hosts():
         conversation = Conversation(request, is_complete)
         try:
-            await loop.create_connection(lambda c=conversation: c, host, address.port, ssl=tls, server_hostname=name)
+            await loop.create_connection(
+                lambda c=conversation: c,
+                host,
+                address.port,
+                ssl=tls,
+                server_hostname=name,
+                local_addr=address.source(host),
+            )
         except OSError as caught:
             error = caught  # as a browser: the next address of the name
             continue
@@ -156,6 +183,8 @@ class Web:
         self._address = Address(
             order["host"], order["port"], fresh=order.get("fresh", False), found=list(order.get("addresses") or ())
         )
+        if order.get("rotate_ports"):
+            self._address.source_index = secrets.randbelow(len(SOURCE_PORTS))
         self._tls = _context(order) if order["kind"] == "https" else None
         head = {
             "Host": order["host_header"],

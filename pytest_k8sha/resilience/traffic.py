@@ -115,7 +115,7 @@ class Traffic:
         route.await_workloads()
         host, port = stack.enter_context(route.opened(tunnel=spec.tunnel))
         self.routes.append(route)
-        return {"addresses": [host], "port": port, "cluster": cluster.name}
+        return {"addresses": [host], "port": port, "cluster": cluster.name, "rotate_ports": True}
 
     def _await_steady(self, subject: str) -> None:
         """Counts from the first second without a failure: nodes learn of new pods and ports a moment late."""
