@@ -306,7 +306,7 @@ def _outputs(
 
 
 LATE = 1.0
-"""Seconds after which a program is told of a SIGINT that may have reached this process alone."""
+"""Seconds after which a program is sent a SIGINT that may have reached this process alone."""
 
 
 def _in_foreground() -> bool:

@@ -46,7 +46,7 @@ class Interruption:
         self._patience: _clock.Deadline | None = None
 
     def heed(self, *numbers: signal.Signals) -> None:
-        """Takes these signals over. One that is ignored stays so (`nohup`), and one that somebody else handles is his.
+        """Takes these signals over. One that is ignored stays so (`nohup`), and one that has a handler keeps it.
         Raises ``ValueError`` outside of the main thread."""
         for number in numbers:
             before = signal.getsignal(number)

@@ -92,7 +92,7 @@ def at_once(jobs: Mapping[str, Callable[[], T]], timeout: float) -> dict[str, T 
     """Does all jobs at the same time; what each returned, or the error that it raised, by its name.
 
     A job that is not done after ``timeout`` seconds is left out, and left alone in its thread, which holds up no end of
-    the process: it may hang where no time-out reaches, as in a command that waits for somebody to log in.
+    the process: it may hang where no time-out reaches, as in a command that waits for the user to log in.
     """
     clock = _clock.Deadline(timeout)
     answers: queue.SimpleQueue[tuple[str, T | Exception]] = queue.SimpleQueue()

@@ -127,7 +127,7 @@ class Finding:
 
 @dataclass(frozen=True)
 class Run:
-    """Who makes what: stamped on every object that a run creates.
+    """A run's identity: stamped on every object that a run creates.
 
     ``expires`` is in seconds since the epoch. ``id`` and ``owner`` are valid label values. ``secrets`` are the values
     that this process handed out or planted: no record and no report may show them.

@@ -25,7 +25,7 @@ RPO = "RPO"
 
 @dataclass(frozen=True)
 class Rta:
-    """The recovery time actual by its parts, each in seconds: until it was noticed, until somebody decided, until it
+    """The recovery time actual by its parts, each in seconds: until it was noticed, until the decision, until it
     was restored, until that was proved."""
 
     detect: Interval
@@ -41,7 +41,7 @@ class Rta:
     def between(cls, inject: Interval, noticed: float, began: Interval, rto: Interval, verified: float) -> Rta:
         """From moments on one monotonic clock: the injection lies within ``inject``, the first failure was seen at
         ``noticed``, the restore or failover ``began``, and all was proved when it was ``verified``; ``rto`` counts from
-        the injection. Who acts before anything was noticed decided at once."""
+        the injection. An action before any alarm counts as decided at once."""
         back = Interval(rto.lo + inject.hi, max(rto.hi + inject.lo, rto.lo + inject.hi))
         acted = began.at_least(noticed)
         return cls(

@@ -196,8 +196,8 @@ class Experiment:
 
     @contextmanager
     def judged(self, judge: Judge) -> Iterator[Experiment]:
-        """As `running`, for what is judged afterwards: that the steady state did not return is told to ``judge``, and
-        not raised. So a pod that never came back is reported as missing, and what users felt of it is not lost."""
+        """As `running`, for what is judged afterwards: that the steady state did not return is reported to ``judge``,
+        and not raised. So a pod that never came back is reported as missing, and what users felt of it is not lost."""
         try:
             with self.running():
                 yield self

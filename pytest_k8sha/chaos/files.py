@@ -1,5 +1,5 @@
 """Reading experiment files: YAML, one or more documents, each a ``kind: K8shaExperiment`` or an object of Chaos Mesh,
-which is linted first. Every mistake is told with its line."""
+which is linted first. Every mistake is reported with its line."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
                 FileProblem(f.path, f.line, f.field, f"{f.message} ({f.rule.id}; {f.remedy})")
                 for f in findings
                 if f.severity == "error"
-                and f.rule not in {k8sha_experiment.WRONG, k8sha_experiment.TERM}  # those are told below
+                and f.rule not in {k8sha_experiment.WRONG, k8sha_experiment.TERM}  # those are reported below
             ]
         for document, lines in documents:
             order = _read(str(path), document, lines, problems, terms)

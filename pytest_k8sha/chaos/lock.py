@@ -95,7 +95,7 @@ class ClusterLock:
             if existing is not None:
                 if not has_expired(existing, now):
                     raise Locked(self._held(existing, now), remedy=_remedy(existing)) from error
-                with suppress(ApiError):  # somebody else removed it in this moment: the creation tells who was first
+                with suppress(ApiError):  # another run removed it in this moment: the creation tells who was first
                     leases.delete(NAME, NAMESPACE, uid=existing["metadata"]["uid"])
             try:
                 lease = leases.create(self._lease(now), NAMESPACE)

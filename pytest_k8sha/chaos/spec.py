@@ -1,7 +1,7 @@
 """The order of an experiment: ``kind: K8shaExperiment`` of a YAML file, or the same made by a test.
 
 Every duration has a unit (``20s``, ``1m30s``, ``500ms``), every share a per cent sign, since a bare number is read
-differently by everybody who meets it.
+differently by each reader.
 """
 
 from __future__ import annotations

@@ -191,7 +191,7 @@ def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan
 
 
 def _allowed(cluster: str, impact: Impact) -> None:
-    """Orders by hand may do anything, unless somebody gives a ceiling. Raises `ImpactRefused` before anything is
+    """Orders by hand may do anything, unless a user gives a ceiling. Raises `ImpactRefused` before anything is
     ordered."""
     from pytest_k8sha.errors import ImpactRefused
     from pytest_k8sha.fleet import spec

@@ -46,8 +46,8 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
 
 
 def _kept(keeper: ClusterProvisioner, spec: FleetSpec, progress: Progress) -> dict[str, ClusterState]:
-    """Makes the clusters. An interruption is told at once, and takes back those that were being made: a start cannot be
-    cut short, so that it waits for that one to end."""
+    """Makes the clusters. An interruption is reported at once, and takes back those that were being made: a start
+    cannot be cut short, so that it waits for that one to end."""
     from pytest_k8sha import _signals
 
     before = set(keeper.places())

@@ -53,7 +53,7 @@ class WithRest(click.Command):
 
 @dataclass
 class Selection:
-    """What pytest is told to run: folders, files or node ids. ``bundled`` when all of them travel with the package."""
+    """What pytest runs: folders, files or node ids. ``bundled`` when all of them travel with the package."""
 
     paths: list[str] = field(default_factory=list)
     bundled: bool = True
@@ -157,7 +157,7 @@ def run(
 
     if workers is not None:
         _check_workers(workers)
-    spec = options.read_fleet(cluster, fleet, Registry())  # its mistakes are told before anything begins
+    spec = options.read_fleet(cluster, fleet, Registry())  # its mistakes are reported before anything begins
     chosen = select(what, suites=options.split(suite), checks=options.split(check), skip=options.split(skip))
     further = pytest_arguments()
     if workers is None and chosen.bundled and not further:

@@ -144,7 +144,8 @@ def minor(version: str) -> int:
 
 
 def look(cluster: Cluster, seconds: float) -> ClusterStatus:
-    """Looks at a cluster for at most about ``seconds``. Raises nothing for what cannot be read: it is told instead."""
+    """Looks at a cluster for at most about ``seconds``. Raises nothing for what cannot be read: it is reported
+    instead."""
     clock = _clock.Deadline(seconds)
     status = ClusterStatus(cluster.name, cluster.state.context)
     try:
@@ -242,7 +243,7 @@ def _leaderless(cluster: Cluster, clock: _clock.Deadline) -> Iterator[str]:
 
 
 def _certificate(cluster: Cluster, clock: _clock.Deadline, status: ClusterStatus) -> None:  # noqa: ARG001 - as every part
-    """What the server shows to everybody; the client of a context that trusts anything would not notice its end."""
+    """What the server shows to every client; the client of a context that trusts anything would not notice its end."""
     url = urlsplit(status.server)
     if url.scheme != "https" or not url.hostname:
         return

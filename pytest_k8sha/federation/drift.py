@@ -185,7 +185,7 @@ def gather(
     ``timeout`` seconds: a command that gets credentials may hang where no time-out of ours reaches.
 
     A kind that one cluster offers and another does not is a difference: there the other has none of it. A second name
-    of one cluster is told as its problem.
+    of one cluster is reported as its problem.
     """
 
     def read_cluster(cluster: Cluster) -> tuple[str, list[Object], dict[tuple[str, str], NotEvaluated]] | K8shaError:
@@ -295,7 +295,7 @@ def _keyed(objects: Iterable[Object]) -> dict[Key, Object]:
 
 
 def _form(obj: Object) -> Object:
-    """What counts of an object, with the node ports that somebody named by server-side apply: those that the server
+    """What counts of an object, with the node ports that a user named by server-side apply: those that the server
     chose have no manager, and a backup, for which `normal` is as well, does not know the managers."""
     normalized = normal(obj)
     if built_in(obj) == "Service":

@@ -1,4 +1,4 @@
-"""All clusters of a fleet looked at side by side, and what is told by comparing them."""
+"""All clusters of a fleet looked at side by side, and what their comparison shows."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ SLOW = 1.0
 """Seconds of latency above which a warning is given."""
 
 SOON = 14 * 24 * 3600.0
-"""Seconds before their end at which credentials are told of."""
+"""Seconds before their end at which credentials are reported."""
 
 IMBALANCE = 0.3
-"""Difference between the fullest and the emptiest cluster's share of a resource that is told of."""
+"""Difference between the fullest and the emptiest cluster's share of a resource that is reported."""
 
 GRACE = 1.0
 """Seconds past the time-out that a look may take to come back; after that it is given up."""

@@ -323,7 +323,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         return name
 
     def announce_namespaces(self, names: Iterable[str]) -> None:
-        """Journals namespaces that somebody else, such as a controller, is about to make for this run."""
+        """Journals namespaces that a controller is about to make for this run."""
         if self.guard.journal:
             paths = [{"path": f"/api/v1/namespaces/{name}", "kind": "Namespace", "generate": ""} for name in names]
             shared = {"cluster": self.name, "uid": self.guard.uid}

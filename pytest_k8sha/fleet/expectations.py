@@ -16,7 +16,7 @@ def address(value: str) -> str:
 
 
 class Visitor(BaseModel):
-    """Who is let in from outside the tenant, such as the pods of an ingress controller."""
+    """A peer that is let in from outside the tenant, such as the pods of an ingress controller."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 

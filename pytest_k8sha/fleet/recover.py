@@ -378,7 +378,7 @@ class _Recovery:
         return cluster
 
     def _is_gone(self, state: ClusterState, leftovers: str) -> bool | None:
-        """Whether a cluster is gone, and with it what the run left there. None where nobody can tell: then it remains,
+        """Whether a cluster is gone, and with it what the run left there. None where that is unknown: then it remains,
         and the journal that knows of it."""
         try:
             return self._registry.get(state.provider).gone(state)
@@ -407,7 +407,7 @@ def _end_process(data: dict[str, object]) -> None:
         identity = ProcessId(pid, created)
         identity.signal(signal.SIGCONT)
         identity.end(5.0)
-    # Some have processes of their own, whose numbers nobody wrote down.
+    # Some have processes of their own, whose pids are in no journal.
     folder, kin = data.get("place"), data.get("kin")
     if isinstance(folder, str) and isinstance(kin, list):
         for other in processes_by_path(Path(folder), programs=kin):

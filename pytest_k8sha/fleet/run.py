@@ -96,7 +96,7 @@ class RunFolder:
 
 
 def _label() -> str:
-    """Who runs this, as a label value: ``user-host``."""
+    """The owner of the run, as a label value: ``user-host``."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):

@@ -62,7 +62,7 @@ class NoKeys(BaseModel):
 
 
 class PersonaOrder(BaseModel):
-    """Somebody of a tenant: a user with groups, a service account, or whoever a kubeconfig's context logs in as."""
+    """A persona of a tenant: a user with groups, a service account, or the identity of a kubeconfig's context."""
 
     model_config = ConfigDict(extra="forbid")
 

@@ -32,7 +32,7 @@ class Sweep:
     ``removed`` and ``remains`` are called with each.
 
     With ``ending`` it does not wait for namespaces, which take 5 s at least, where they held objects of Kubernetes' own
-    kinds alone: no controller of somebody else's can hold those up. Their names are added to the list."""
+    kinds alone: no third-party controller can hold those up. Their names are added to the list."""
 
     def __init__(
         self,

@@ -42,7 +42,7 @@ def release(client: Requests, group: str, plural: str, obj: Mapping[str, Any]) -
     """To be called before a claim or a snapshot of the run is deleted; of other kinds there is nothing to do.
 
     Only what was made for this very object is touched: its name ends with the object's uid then. Any other volume could
-    be somebody's. Where this identity may not see it, it is left to its class. Raises `ApiError` and `TransportError`.
+    be a user's. Where this identity may not see it, it is left to its class. Raises `ApiError` and `TransportError`.
     """
     provisioned = MADE.get((group, plural))
     name = str((obj.get(provisioned.part) or {}).get(provisioned.name) or "") if provisioned else ""

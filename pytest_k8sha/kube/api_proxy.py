@@ -1,7 +1,7 @@
 """An address of this machine by which other programs, such as kubectl, reach the API server through the guard.
 
 Each of their requests is judged, stamped and journalled as one of ours. Credentials stay here; the address has a part
-that nobody can guess, and the kubeconfig that holds it is for this user only.
+that cannot be guessed, and the kubeconfig that holds it is for this user only.
 """
 
 from __future__ import annotations

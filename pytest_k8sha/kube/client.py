@@ -55,7 +55,7 @@ class Client:
     """Requests to one cluster as one identity. Usable from several threads; each has connections of its own.
 
     ``make`` builds an ``ApiClient``; ``private`` is a folder (0700) for keys that must be files; ``headers`` are added
-    to each request. A kubeconfig's user who acts as somebody else does so, unless ``headers`` name another.
+    to each request. A kubeconfig's user who acts as another user does so, unless ``headers`` name another.
     """
 
     def __init__(
@@ -124,7 +124,7 @@ class Client:
 
     @property
     def impersonates(self) -> bool:
-        """Whether this identity acts as somebody else."""
+        """Whether this identity acts as another user."""
         return any(name.lower().startswith("impersonate-") for name in self._headers)
 
     @property
@@ -260,7 +260,7 @@ class Client:
         uid: str = "",
         extra: Mapping[str, str] | None = None,
     ) -> Client:
-        """The same connection, acting as somebody else; the server must allow this identity to impersonate."""
+        """The same connection, acting as another user; the server must allow this identity to impersonate."""
         headers = urllib3.HTTPHeaderDict(
             (name, value) for name, value in self._headers.items() if not name.lower().startswith("impersonate-")
         )

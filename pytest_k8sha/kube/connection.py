@@ -34,7 +34,7 @@ class Connector:
     """Makes an ``ApiClient`` with each call. All have one source of credentials, and one for each thread will do.
 
     Certificates and keys are put into files below ``private`` (0700). ``impersonation`` has the headers of a user who
-    acts as somebody else.
+    acts as another user.
     """
 
     context: str

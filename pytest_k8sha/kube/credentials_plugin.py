@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 TIMEOUT = 120.0
-"""Seconds for a plugin, which may wait for somebody to log in."""
+"""Seconds for a plugin, which may wait for the user to log in."""
 
 GROUP = "client.authentication.k8s.io"
 VERSIONS = (f"{GROUP}/v1", f"{GROUP}/v1beta1")
@@ -29,7 +29,7 @@ CLUSTER_EXTENSION = f"{GROUP}/exec"
 
 
 def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credential:
-    """Runs the plugin; ``cluster`` is what it is told of the cluster. Raises `EnvironmentFailure`."""
+    """Runs the plugin; ``cluster`` is what it learns of the cluster. Raises `EnvironmentFailure`."""
     command = str(plugin["command"])
 
     def refused(problem: str, remedy: str = "log in again, or check the plugin") -> EnvironmentFailure:

@@ -55,7 +55,7 @@ class Context:
 
     @property
     def impersonation(self) -> list[tuple[str, str]]:
-        """The headers of a user who acts as somebody else: ``as``, ``as-uid``, ``as-groups``, ``as-user-extra``."""
+        """The headers of a user who acts as another user: ``as``, ``as-uid``, ``as-groups``, ``as-user-extra``."""
         user = self._part("users", "user")
         if not user.get("as"):
             return []

@@ -1,6 +1,6 @@
 """What kubectl refuses of a kubeconfig before it sends anything (client-go, ``tools/clientcmd/validation.go``).
 
-Where two of its fields contradict each other, nobody can say whose credentials a request would have had.
+Where two of its fields contradict each other, it is unknown whose credentials a request would have had.
 """
 
 from __future__ import annotations

@@ -84,13 +84,13 @@ NEVER = frozenset(
 a kind of the same name, such as the nodes of a storage system."""
 
 COMPUTED = "metrics.k8s.io"
-"""Ends the groups whose objects are worked out when somebody asks: there is nothing to back up."""
+"""Ends the groups whose objects are worked out on request: there is nothing to back up."""
 
 GIVEN = frozenset({("Namespace", "default"), ("ServiceAccount", "default")})
-"""What each cluster or namespace has by itself. It counts once somebody gave it something."""
+"""What each cluster or namespace has by itself. It counts once a user gave it something."""
 
 SYSTEM = frozenset({"kube-system", "kube-public", "kube-node-lease"})
-"""The namespaces that belong to the cluster itself. Others that are called ``kube-…`` are somebody's, such as that of
+"""The namespaces that belong to the cluster itself. Others that are called ``kube-…`` are a user's, such as that of
 a monitoring system."""
 
 EMPTY = frozenset(
@@ -114,7 +114,7 @@ def group_of(api_version: str) -> str:
 
 
 def built_in(obj: Mapping[str, Any]) -> str:
-    """The kind of an object of Kubernetes itself; empty for one of somebody's own group, which may call a kind the
+    """The kind of an object of Kubernetes itself; empty for one of a custom API group, which may call a kind the
     same, such as the namespaces of a message broker."""
     return "" if "." in group_of(str(obj.get("apiVersion", ""))) else str(obj.get("kind", ""))
 
@@ -134,7 +134,7 @@ def skipped(obj: Mapping[str, Any]) -> str:
     reserved = kind == "PriorityClass" and name.startswith("system-")
     reserved = reserved or (not namespace and kind != "Namespace" and name.startswith("system:"))
     reserved = reserved or labels.get("kubernetes.io/bootstrapping") == "rbac-defaults"
-    # With "false" somebody took the object over, and the API server leaves it as it is.
+    # With "false" a user took the object over, and the API server leaves it as it is.
     left = annotations.get("rbac.authorization.kubernetes.io/autoupdate") == "false"
     if reserved and not (left or _has_added_subjects(obj)):
         return "the API server makes it"
@@ -163,7 +163,7 @@ def _is_recreated(kind: str, leading: Sequence[Mapping[str, Any]]) -> bool:
 
 
 def _has_added_subjects(obj: Mapping[str, Any]) -> bool:
-    """Whether somebody was added to a binding of the API server's own, such as a person to ``cluster-admin``: those
+    """Whether a user was added to a binding of the API server's own, such as a person to ``cluster-admin``: those
     that it makes name only the system."""
     subjects = obj.get("subjects") or []
     return any(
@@ -212,7 +212,7 @@ def normal(obj: Mapping[str, Any]) -> Object:
         normalized.pop("spec", None)  # it holds the finalizers of the cluster alone
         _drop(meta, "labels", ("kubernetes.io/metadata.name",))
     if kind == "ServiceAccount":
-        # Those that a cluster makes for it; others are somebody's, such as the credentials of a pipeline.
+        # Those that a cluster makes for it; others are a user's, such as the credentials of a pipeline.
         generated = tuple(f"{meta.get('name')}-{suffix}-" for suffix in ("token", "dockercfg"))
         normalized["secrets"] = [
             secret for secret in normalized.get("secrets") or [] if not str(secret.get("name")).startswith(generated)
@@ -286,7 +286,7 @@ def changed_after_backup(obj: Mapping[str, Any], began: float, *, in_backup: boo
     can. ``in_backup`` is whether the backup has it: one that is older than the backup must be in it, changed or not."""
     if made_since(obj, began):
         return "made since the backup began"
-    # What everybody has counts only once somebody gave it something, which may have been later.
+    # What every cluster has counts only once a user gave it something, which may have been later.
     is_default = (obj.get("kind"), (obj.get("metadata") or {}).get("name")) in GIVEN
     return "changed since the backup began" if changed(obj) >= began - _WHOLE and (in_backup or is_default) else ""
 
@@ -298,7 +298,7 @@ def made_since(obj: Mapping[str, Any], began: float) -> bool:
 
 
 def changed(obj: Mapping[str, Any]) -> float:
-    """When somebody last changed what counts of a live object, in seconds since the epoch, by its managedFields; 0
+    """When a user last changed what counts of a live object, in seconds since the epoch, by its managedFields; 0
     where they do not tell."""
     meta = obj.get("metadata") or {}
     times = [

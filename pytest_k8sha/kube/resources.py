@@ -85,7 +85,7 @@ class Resource:
     ) -> Object:
         """Server-side apply with strict validation.
 
-        An object that is not there yet is stamped as the run's own; one that exists and is somebody else's is changed
+        An object that is not there yet is stamped as the run's own; one that exists and is not the run's is changed
         but never claimed, so that no clean-up deletes it.
         """
         ref = ObjectRef.of(dict(body))

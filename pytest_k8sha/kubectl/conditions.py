@@ -130,7 +130,7 @@ def _field(path: str, expected: str | None) -> Goal:
 def _remains(obj: Object) -> str:
     finalizers = ", ".join(obj["metadata"].get("finalizers") or [])
     if not obj["metadata"].get("deletionTimestamp"):
-        return "it is there, and nobody has deleted it"
+        return "it exists, and its deletion was not requested"
     return f"it waits for its finalizers {finalizers}" if finalizers else "it is being deleted"
 
 

@@ -30,7 +30,7 @@ _REFUSED = re.compile(
     "not found|does not exist|denied|unauthorized|authorization failed|manifest unknown|no match for platform",
     re.IGNORECASE,
 )
-"""How a registry says that it has no such image, or not for everybody."""
+"""How a registry says that it has no such image, or not without a login."""
 _UNSTARTABLE = re.compile(r"executable file not found|no such file or directory|permission denied|exec format error")
 _FINAL = re.compile(r"denied the request|violates PodSecurity|is forbidden: (maximum|minimum)|is invalid")
 """How the creation of a pod is refused for good: by a webhook, a policy, a LimitRange, the API itself."""

@@ -233,7 +233,7 @@ class Verbs:
         return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
-        endpoint(self.client, target.get(), port)  # a wrong port is told before anything is sent
+        endpoint(self.client, target.get(), port)  # a wrong port is reported before anything is sent
 
         def connect() -> Forward:
             pod, number = endpoint(self.client, target.get(), port)

@@ -150,7 +150,7 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
         listed = client.resource("v1", "Pod").list(namespace)
         events = client.resource("v1", "Event").list(namespace)
     except ApiError as error:
-        if error.status == 403:  # whoever may not look at pods waits until the deadline
+        if error.status == 403:  # an identity that may not look at pods waits until the deadline
             return [], []
         raise
     names = {pod["metadata"]["name"] for pod in pods}

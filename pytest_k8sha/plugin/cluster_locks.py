@@ -54,7 +54,7 @@ class ClusterLocks:
 
 @contextmanager
 def turn(path: Path, *, alone: bool) -> Iterator[None]:
-    """Holds a file's lock, alone or with others. Who wants it alone is let in before those who come later.
+    """Holds a file's lock, alone or with others. An exclusive request goes before later shared ones.
 
     Raises `WaitTimeout` after `DEADLINE` seconds. The kernel lets go when a process ends, however it ends.
     """

@@ -245,7 +245,7 @@ class Options:
                 value=fleet,
                 remedy="put all clusters into the fleet file",
             )
-        read_goals(option.k8sha_goal or config.getini("k8sha_goals"))  # a mistake is told before anything is touched
+        read_goals(option.k8sha_goal or config.getini("k8sha_goals"))  # raises before a cluster is touched
         impact = option.k8sha_impact or config.getini("k8sha_impact")
         out = config.invocation_params.dir / option.k8sha_out if option.k8sha_out else None
         record = config.invocation_params.dir / option.k8sha_record if option.k8sha_record else None

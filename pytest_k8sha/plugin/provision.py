@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 REACH = 20.0
-"""Seconds for the first look at clusters that somebody else runs, all of them together."""
+"""Seconds for the first look at existing clusters, all of them together."""
 
 _UNKNOWN: dict[str, Any] = {
     **dict.fromkeys(("version", "uid", "ceiling", "impact"), ""),
@@ -118,7 +118,7 @@ def _open(session: Session, folder: RunFolder) -> Fleet:
     limit = session.options.impact
     for cluster in opened.values():
         if limit and not cluster.state.made and cluster.ceiling > limit:
-            # A cluster of somebody else's: the limit holds for the set-up too.
+            # An existing cluster: the limit holds for the set-up too.
             cluster.ceiling = cluster.guard.ceiling = limit
     return opened
 

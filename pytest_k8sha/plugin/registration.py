@@ -59,7 +59,7 @@ class Signals:
     def __init__(self, session: Session) -> None:
         self.session = session
         self._told = _signals.Interruption(quiet=session.role == "worker", repeats=True)
-        with suppress(ValueError):  # not the main thread: then signals are somebody else's affair
+        with suppress(ValueError):  # not the main thread: only that one can handle signals
             self._told.heed(signal.SIGINT, *_signals.ENDS)
 
     @pytest.hookimpl(tryfirst=True)

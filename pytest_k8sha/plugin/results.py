@@ -134,7 +134,7 @@ class Results:
                 self._describe(name)
 
     def end(self, status: int, *, interrupted: bool) -> None:
-        """The last lines, and the report. Raises nothing: what cannot be written is told in the summary."""
+        """The last lines, and the report. Raises nothing: what cannot be written is reported in the summary."""
         if self._record is None and not (self.path and not self.session.dry):
             return
         totals: Counter[str] = Counter(result["verdict"] for result in self.results)

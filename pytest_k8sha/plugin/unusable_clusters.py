@@ -60,7 +60,7 @@ def _problem(session: Session, name: str) -> str:
 
 
 def _first(session: Session, name: str) -> bool:
-    """Whether no test of the run, in any of its processes, was told of this cluster before."""
+    """Whether no test of the run, in any of its processes, has reported this cluster before."""
     if name in session.told:
         return False
     session.told.add(name)

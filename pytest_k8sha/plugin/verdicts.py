@@ -215,7 +215,7 @@ class Verdicts:
                 report.sections.append(("k8sha: what stands out on the cluster", shown))
 
     def _forgive(self, case: Case, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
-        """A teardown that fails changes no verdict; it is told apart from it."""
+        """A teardown that fails changes no verdict; it is reported separately."""
         if case.judged and call.excinfo and report.outcome == "failed":
             report.outcome = "passed"
             error = call.excinfo.value

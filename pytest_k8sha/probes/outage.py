@@ -83,7 +83,7 @@ class Outage:
     """The moment, on the monotonic clock, from which times in a report are counted."""
     notes: list[str] = field(default_factory=list)
     relayed: bool = False
-    """Somebody else asked for the probe: how much of a latency is the way to him is not known."""
+    """A relay sent the requests: how much of a latency is the way to it is not known."""
     unseen: str = ""
     """What may fail for users while every sample succeeds (`pytest_k8sha.probes.target.Target.unseen`)."""
     has_baseline: bool = False

@@ -1,6 +1,6 @@
 """Requests that a pod makes for a probe, in the probe's own process: how a service answers there, and not here.
 
-The pod's agent (`pytest_k8sha.tenancy.network.agnhost`) is told over a forwarded connection what to ask, and says what
+The pod's agent (`pytest_k8sha.tenancy.network.agnhost`) learns over a forwarded connection what to ask, and says what
 came of it. *Sent* is when the order leaves this machine, *done* when the answer is here: what the pod did lies between
 them. So one clock bounds everything, and none of a node is ever compared with it.
 

@@ -2,7 +2,7 @@
 
 A write takes effect at some moment between its sending and its acknowledgement. Where a system counts its reigns,
 `find_split_brain` finds two writes that one leader at a time cannot explain. Where it does not, `writer_terms` finds
-the fewest changes of the writer that explain all writes, so that no change is told that need not have been.
+the fewest changes of the writer that explain all writes, so that no change is reported that need not have been.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class Turn:
 def writer_terms(writes: Iterable[AcknowledgedWrite]) -> list[Turn]:
     """The fewest turns that explain all acknowledgements, in their order.
 
-    Each turn is as long as can be: until the first acknowledgement of somebody else that must have come about by then.
+    Each turn is as long as can be: until the first acknowledgement of another writer that must have come about by then.
     """
     left = sorted(writes, key=lambda write: write.settled)
     terms: list[Turn] = []

@@ -1,4 +1,4 @@
-"""The `context` provider: a cluster that somebody else runs, by its kubeconfig context. Read-only unless allowed."""
+"""The `context` provider: an existing cluster, by its kubeconfig context. Read-only unless allowed."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ClusterView, ReportModel, Result
 
 REASONS = 5
-"""So many reasons for which checks were not evaluated are told in a terminal."""
+"""So many reasons for which checks were not evaluated are reported in a terminal."""
 
 
 @dataclass(frozen=True)

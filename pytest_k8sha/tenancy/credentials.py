@@ -1,4 +1,4 @@
-"""Who the API server takes a client for, and whether an administrator can act as somebody else."""
+"""Who the API server takes a client for, and whether an administrator can act as another user."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@ secrets.
 
 Only reads are sent. Several go on side by side, and a part that does not answer in time is named as missing: the caller
 waits for none of them longer than the budget. Of Secrets, ConfigMaps, environment variables and annotations nothing but
-names is told; what they hold is masked wherever else it turns up, such as in a log.
+names is reported; what they hold is masked wherever else it turns up, such as in a log.
 """
 
 from __future__ import annotations

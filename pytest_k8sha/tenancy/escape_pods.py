@@ -221,7 +221,7 @@ def read(client: Client, pod: Manifest, path: str) -> str | None:
 
 
 def events(cluster: Cluster, pod: Manifest) -> list[Manifest]:
-    """What is told of this very pod."""
+    """What is reported of this very pod."""
     meta = pod["metadata"]
     return cluster.resource("v1", "Event").list(meta["namespace"], fields=f"involvedObject.uid={meta['uid']}")
 

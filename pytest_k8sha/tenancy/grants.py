@@ -26,7 +26,7 @@ _REASON = re.compile(
 _API = "rbac.authorization.k8s.io/v1"
 
 _DEFAULT = "kubernetes.io/bootstrapping"
-"""The label of what every cluster has from the beginning, such as system:basic-user for everybody. The API server
+"""The label of what every cluster has from the beginning, such as system:basic-user for all users. The API server
 restores these objects when it starts."""
 
 _SOURCE = re.compile(r'which it aggregates from ClusterRole "(?P<source>[^"]+)"')

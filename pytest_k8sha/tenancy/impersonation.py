@@ -1,4 +1,4 @@
-"""Acting as somebody of a tenant without making credentials: by impersonation, or by a kubeconfig of theirs."""
+"""Acting as a persona of a tenant without making credentials: by impersonation, or by a kubeconfig of theirs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The mapping file: tenants of a cluster that somebody else runs, and how to act as them."""
+"""The mapping file: tenants of an existing cluster, and how to act as them."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 """One line for one object, and whether it stands out. Of Secrets, ConfigMaps, environment variables and annotations
-nothing but names is told."""
+nothing but names is reported."""
 
 from __future__ import annotations
 

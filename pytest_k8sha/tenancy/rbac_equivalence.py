@@ -1,6 +1,6 @@
-"""Namespaces in which somebody has the same rights, so that one question tells of all of them.
+"""Namespaces in which a user has the same rights, so that one question tells of all of them.
 
-RBAC gives rights by bindings. Where no RoleBinding names somebody, they have what they have everywhere, by
+RBAC gives rights by bindings. Where no RoleBinding names a user, they have what they have everywhere, by
 ClusterRoleBindings. A large cluster has thousands of service accounts, and each may be named in a few of its hundreds
 of namespaces. Another authoriser may tell any two namespaces apart: where there is one, each is asked about.
 """

@@ -100,7 +100,7 @@ def describe(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = 
 def persona(
     cluster: Cluster, role: str, persona_order: PersonaOrder, namespace: str, *, impersonated: bool = False
 ) -> Persona:
-    """Somebody as described. ``impersonated``: the administrator acts as them, and no credentials are made."""
+    """A persona as described. ``impersonated``: the administrator acts as them, and no credentials are made."""
     connect = None
     if persona_order.kubeconfig:
         connect = partial(impersonation.by_kubeconfig, cluster, str(persona_order.kubeconfig), persona_order.context)
@@ -160,7 +160,7 @@ def await_quotas(cluster: Cluster, namespace: str) -> None:
 
 
 def make_namespaces(cluster: Cluster, spaces: Iterable[dict[str, Any]]) -> list[Object]:
-    """Makes those that are not there yet, by a request that cannot take over what somebody else made in between; takes
+    """Makes those that are not there yet, by a request that cannot take over what another client made in between; takes
     back what it made when one is refused. One of this run's own is applied again."""
     created: list[Object] = []
     for space in spaces:

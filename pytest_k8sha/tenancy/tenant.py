@@ -69,7 +69,7 @@ class Persona:
 
     @cached_property
     def _seen(self) -> dict[str, Any]:
-        """Who the server takes the credentials for."""
+        """The identity that the server sees."""
         return credentials.seen(self.client)
 
     @cached_property

@@ -38,7 +38,7 @@ ITEMS: dict[str, tuple[str, Fraction, str]] = {
 
 @dataclass(frozen=True)
 class Thresholds:
-    """Shares of a quota, from 0 to 1: from ``warn`` on it is told, from ``full`` on it fails."""
+    """Shares of a quota, from 0 to 1: from ``warn`` on it is reported, from ``full`` on it fails."""
 
     warn: Fraction = Fraction(80, 100)
     full: Fraction = Fraction(90, 100)

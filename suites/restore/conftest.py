@@ -74,7 +74,7 @@ def etcd_drill(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> It
     try:
         found = drilled(cluster, restore_plan.etcd, namespace, private_folder)
     except BaseException:
-        with suppress(K8shaError):  # what went wrong in the drill is told, not that nothing could be deleted then
+        with suppress(K8shaError):  # what went wrong in the drill is reported, not that nothing could be deleted then
             cluster.delete_namespace(namespace, wait=False)
         raise
     yield found

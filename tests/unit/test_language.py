@@ -65,3 +65,10 @@ def test_public_texts_name_their_subject(kind: str) -> None:
     ]
     if habits:
         pytest.fail("\n".join([f"the {kind} have sentences without a technical subject:", *habits]), pytrace=False)
+
+
+def test_the_source_names_its_subjects() -> None:
+    """Messages, docstrings and comments are free of the three worst habits; names such as k8sha-nobody may stay."""
+    habit = re.compile(r"(?<![\w-])(whoever|nobody|what becomes of)(?![\w-])", re.IGNORECASE)
+    files = [path for folder in ("pytest_k8sha", "suites") for path in (ROOT / folder).rglob("*.py")]
+    assert {str(path): match[0] for path in files if (match := habit.search(path.read_text()))} == {}

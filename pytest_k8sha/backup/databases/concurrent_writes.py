@@ -60,7 +60,7 @@ class ConcurrentWrites:
     system: System
     folder: Path
     leader: str = ""
-    """Who led when it began."""
+    """The leader when it began."""
     members: list[MemberWrites] = field(default_factory=list)
 
     def __enter__(self) -> Self:

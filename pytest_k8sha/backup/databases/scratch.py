@@ -65,8 +65,8 @@ case "$(content "$2" 2> /dev/null | head -c 2)" in
 esac
 """
 """Takes a dump in pg_dump's custom format, or as SQL (also of pg_dumpall), each also with gzip around it. The database
-has the name that it had, since a dump may say by itself where it belongs. What the server refuses is told on standard
-error, and shows in the tables."""
+has the name that it had, since a dump may say by itself where it belongs. What the server refuses is reported on
+standard error, and shows in the tables."""
 
 
 @dataclass(frozen=True)

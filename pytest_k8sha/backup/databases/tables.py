@@ -34,7 +34,7 @@ coalesce(sum(writer::numeric), 0),
 coalesce(string_agg(substr(hash, 1, 16) || ':' || writer, ' ') FILTER (WHERE right(hash, {width}) = '{zeros}'), '')
 FROM (SELECT md5(k8sha_row::text) AS hash, k8sha_row.xmin::text AS writer FROM ONLY {name} k8sha_row) k8sha_rows
 """.strip().replace("\n", " ")
-"""``xmin`` is the transaction that wrote a row: it is another one also when somebody changed the row and back."""
+"""``xmin`` is the transaction that wrote a row: it is another one also when a user changed the row and back."""
 
 
 @dataclass(frozen=True)

@@ -76,7 +76,7 @@ class Drill:
     workloads: int = 0
     """How many there were before that the snapshot holds, once those of afterwards were read."""
     younger: list[str] = field(default_factory=list)
-    """Somebody's workloads that the snapshot does not hold: they were made since."""
+    """Users' workloads that the snapshot does not hold: they were made since."""
     canary: str = ""
     """The node on which a new pod was placed afterwards."""
     unplaced: K8shaError | None = None

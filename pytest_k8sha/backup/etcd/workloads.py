@@ -55,7 +55,7 @@ def all_of_snapshot(now: Mapping[str, Pods], content: Iterable[bytes]) -> dict[s
 
 
 def unready_workloads(before: Mapping[str, Pods], now: Mapping[str, Pods], *, scaled: bool = False) -> list[str]:
-    """The workloads that are gone or have fewer ready pods than before, and which it is. With ``scaled`` somebody may
+    """The workloads that are gone or have fewer ready pods than before, and which it is. With ``scaled`` a user may
     have scaled them since the snapshot: they need no more than they are to have now."""
     problems = []
     for name, (count, _) in sorted(before.items()):

@@ -128,7 +128,7 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
 
 def without_computed_endpoints(objects: Mapping[Key, Object]) -> dict[Key, Object]:
     """The objects without those Endpoints that the cluster works out: where a Service selects its pods. Those of a
-    Service without a selector, such as for a database outside, somebody wrote."""
+    Service without a selector, such as for a database outside, a user wrote."""
 
     def selects(key: Key) -> bool:
         service = objects.get(replace(key, kind="Service")) or {}
@@ -310,7 +310,7 @@ def _wrong(obj: Any) -> tuple[str, str] | None:
         if not isinstance(field, str):
             return key, "is missing, or the document is no object"
     shapes = {f"metadata.{key}": (obj["metadata"].get(key), kind) for key, kind in _METADATA.items()}
-    if "." not in group_of(obj["apiVersion"]):  # a kind of somebody's own may have a spec of any shape
+    if "." not in group_of(obj["apiVersion"]):  # a custom resource may have a spec of any shape
         shapes |= {key: (obj.get(key), dict) for key in ("spec", "status")}
     for key, (value, kind) in shapes.items():
         if value is not None and not isinstance(value, kind):

@@ -86,7 +86,7 @@ class Stored:
 def read(plan: VeleroPlan, folder: Path) -> Stored:
     """Reads the backup that the plan names, or the newest one of its store that is for the plan's namespaces: several
     schedules may share a store. Where none is, it is the newest one of all. ``folder`` is private. An archive that is
-    damaged, leads out of itself or holds links is told by the ``problems`` of what is returned.
+    damaged, leads out of itself or holds links is named in the ``problems`` of what is returned.
 
     Raises `Inconclusive` when the store holds no such backup or cannot be read, `FileProblems` when what Velero wrote
     of a backup cannot be.
@@ -96,7 +96,7 @@ def read(plan: VeleroPlan, folder: Path) -> Stored:
     folder_key = f"{prefix}/backups/".lstrip("/")
     bucket, items, archives = _archives(plan, folder_key)
     if not archives and prefix.rpartition("/")[2] == "backups":
-        # Somebody gave the very folder of the backups. Velero takes no location where those of another one lie.
+        # The plan names the very folder of the backups. Velero takes no location where those of another one lie.
         folder_key = f"{prefix}/"
         bucket, items, archives = _archives(plan, folder_key)
     candidates = [(item, name) for item, name in archives if plan.backup in {"", name}]

@@ -46,7 +46,7 @@ MAKERS = (
     "gc",
     "schedule",
 )
-"""Its controllers that make, copy or delete backups: of a store that is somebody's, none is wanted for a restore."""
+"""Its controllers that make, copy or delete backups: of a user's store, none is wanted for a restore."""
 
 _AVAILABLE = 120.0
 _FREE = 60.0

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 CLAIMS = "persistentvolumeclaims"
 LEFT_OUT = "velero.io/exclude-from-backup"
-"""The label by which somebody keeps an object out of every backup."""
+"""The label by which a user keeps an object out of every backup."""
 
 
 def includes(template: Mapping[str, Any], namespace: str) -> bool:

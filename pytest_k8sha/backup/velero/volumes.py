@@ -151,7 +151,7 @@ def _judged(entries: Iterable[Mapping[str, Any]]) -> tuple[Verdict, str]:
         if not (entry.get("result") or {"Phase", "ReadyToUse"} & {*files, *snapshot, *moved}):
             verdict, outcome = Verdict.INCONCLUSIVE, f"{method}; Velero 1.14 and older do not say whether it succeeded"
             continue
-        # That a snapshot was ready is told early, the result at the end.
+        # That a snapshot was ready is reported early, the result at the end.
         good = entry["result"] == "succeeded" if entry.get("result") else snapshot.get("ReadyToUse") is True
         if moved:
             good = moved.get("Phase") == "Completed"

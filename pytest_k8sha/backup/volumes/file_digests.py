@@ -105,7 +105,7 @@ def digest(tree: Mapping[str, Entry]) -> str:
 
 
 def differences(expected: Mapping[str, Entry], restored: Mapping[str, Entry]) -> list[str]:
-    """What a restored tree lacks or has otherwise, in words; what it has more is told as well."""
+    """What a restored tree lacks or has otherwise, in words; what it has more is reported as well."""
     messages = []
     for name in sorted(expected.keys() | restored.keys()):
         before, other = expected.get(name), restored.get(name)

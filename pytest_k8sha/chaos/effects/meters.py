@@ -36,7 +36,7 @@ def effect_unknown(description: str) -> Observation:
 
 
 def name_of(pod: Object) -> str:
-    """``NAMESPACE/NAME``, by which pods are told apart."""
+    """``NAMESPACE/NAME``, by which pods are distinguished."""
     return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
 
 

@@ -127,7 +127,7 @@ class NodesEngine:
 
     def observe(self, plan: Plan) -> Observation:
         """A lost node is one that the cluster has noticed; from a drained one every pod was let go that a drain evicts.
-        They are evicted here, so that somebody asks between two tries whether the drain is to be ended."""
+        They are evicted here, so that the engine asks between two tries whether the drain is to be ended."""
         action = plan.order.spec.action
         for target in plan.targets:
             node = self._cluster.resource("v1", "Node").find(target.name)
@@ -179,7 +179,7 @@ class NodesEngine:
 
     def _drain(self, plan: Plan) -> Observation:
         """Evicts those that still wait, also where a budget has blocked it before, until the order's ``proveWithin`` is
-        over: that is the window of a drain. What stays is told in ``blocked``."""
+        over: that is the window of a drain. What stays is reported in ``blocked``."""
         late = self._window.passed and bool(self.blocked)  # each is tried once at least
         for target in () if late else sorted(self._waiting):
             try:

@@ -231,7 +231,7 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
             problem = f"Prometheus has no such rule among {len(rules)}{other_labels}"
             judge.bad(name, seen=problem, remedy="load the file that has it")
         for rule, fixed in mine:
-            # Labels of the series are told only when it fires; those that the plan has are known.
+            # Labels of the series are reported only when it fires; those that the plan has are known.
             labels = {"alertname": name, **fixed, **expected.labels}
             hits = [(silence, silence.hits(labels)) for silence in silences]
             silenced = next((silence.said for silence, hit in hits if hit), "")

@@ -6,7 +6,7 @@ It shows what a service does that fails over without loss and without two writer
 
 - It writes only while it holds the right to, which the arbiter gives for a few seconds at a time. Before a write is
   acknowledged the right is looked at once more: what a frozen process does when it wakes up counts for nothing.
-- A write is copied to the other members first. Where that fails the arbiter is told that they lack something, and
+- A write is copied to the other members first. Where that fails the arbiter learns that they lack something, and
   only when it knows is the write acknowledged: so no member without it takes over.
 - A member that was away is brought up to date beside the work of users, who never wait for it meanwhile; only then
   does the arbiter hear that it lacks nothing. One that falls behind again and again is left alone for longer each time.

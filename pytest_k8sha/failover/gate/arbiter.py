@@ -86,7 +86,7 @@ class Arbiter:
         self.health = {name: Health() for name in names}
         self.handing = False
         """While one member ends and the next has not begun, none gets the right to write."""
-        # Before a restart somebody may have got the right in the last moment, and a failover may just have been.
+        # Before a restart a member may have got the right in the last moment, and a failover may just have been.
         self._granted = now if memory.active else -math.inf
         self._moved = now if memory.failovers else -math.inf
         self.word = secrets.token_hex(4)
@@ -107,7 +107,7 @@ class Arbiter:
         """A member asks for the right to write, or for more of it; ``level`` is what it says of the others in
         ``term``, and ``nonce`` that of the latest answer that it has.
 
-        A request that was under way for long may come after a later one, which told that somebody lacks something:
+        A request that was under way for long may come after a later one, which said that a member lacks something:
         without the latest word no member is added.
         """
         if self.handing or name != self.memory.active:

@@ -88,7 +88,7 @@ class Gatekeeper:
         """Starts HAProxy, and again when it ended."""
         if self._socket is not None:
             self._proxy = haproxy.Runtime(self._socket)
-            self._applied = None  # a reload by its owner makes it forget what it was told, and says nothing of it
+            self._applied = None  # a reload by its owner makes it forget its settings, and says nothing of it
             return
         if self._program is not None and self._program.code is None:
             return
@@ -103,7 +103,7 @@ class Gatekeeper:
             for name, problem in problems.items():
                 self._arbiter.record_health(name, problem, _clock.now())
         if not self._moving.acquire(blocking=False):
-            return  # somebody gave an order, and it is being carried out
+            return  # an operator gave an order, and it is being carried out
         try:
             self._traffic()
             with self._lock:

@@ -101,7 +101,7 @@ class Kind:
         if self.engine.name == "docker":
             self._run(["load", "docker-image", image, *where], timeout=_LOAD)
             return
-        # `kind load docker-image` asks Docker, whatever engine kind was told to use.
+        # `kind load docker-image` asks Docker, whatever engine kind is set to use.
         with tempfile.TemporaryDirectory(prefix="k8sha-") as folder:
             archive = Path(folder) / "image.tar"
             self.engine.run("save", "-o", str(archive), image, timeout=_LOAD)

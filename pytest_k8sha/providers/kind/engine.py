@@ -23,7 +23,7 @@ ENGINES = ("docker", "podman", "nerdctl")
 """In the order in which kind itself prefers them."""
 
 CHOICE = "KIND_EXPERIMENTAL_PROVIDER"
-"""The environment variable by which kind is told its engine."""
+"""The environment variable that names kind's engine."""
 
 CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 ROLE_LABEL = "io.x-k8s.kind.role"
@@ -61,7 +61,7 @@ class Engine:
 
     @classmethod
     def find(cls, preferred: str = "") -> Engine:
-        """The wanted engine; else the one that kind was told to use; else the first that answers.
+        """The wanted engine; else the one that kind is set to use; else the first that answers.
 
         Raises `EnvironmentFailure` with what each of them said.
         """

@@ -41,7 +41,7 @@ class Logs:
         return self._nodes.exists() and _clock.epoch() - self._nodes.stat().st_mtime < _FRESH
 
     def export(self, kind: Kind, *, timeout: float) -> None:
-        """Fetches the nodes' logs again. What could not be had is told in a log of its own."""
+        """Fetches the nodes' logs again. What could not be had is reported in a log of its own."""
         shutil.rmtree(self._nodes, ignore_errors=True)
         self._problem.unlink(missing_ok=True)
         problem = kind.export_logs(self._cluster, self._nodes, timeout=timeout)

@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 INOTIFY = {"max_user_watches": 524288, "max_user_instances": 512}
-"""What several clusters need (https://kind.sigs.k8s.io/docs/user/known-issues/#pod-errors-due-to-too-many-open-files)."""
+"""What several clusters need
+(https://kind.sigs.k8s.io/docs/user/known-issues/#pod-errors-due-to-too-many-open-files)."""
 
 DISK_BYTES = 3 * 1024**3
 """A node image unpacked, and what two nodes write."""
@@ -86,7 +87,8 @@ def _command() -> Need:
 
 def _rootless(info: dict[str, Any], cgroup: str) -> list[Need]:
     """An engine without root's rights, as Docker (``SecurityOptions``) and Podman (``host.security``) tell it. kind
-    wants cgroup v2 of one, with its controllers delegated to the user (https://kind.sigs.k8s.io/docs/user/rootless/)."""
+    wants cgroup v2 of one, with its controllers delegated to the user
+    (https://kind.sigs.k8s.io/docs/user/rootless/)."""
     docker = any("rootless" in str(option) for option in info.get("SecurityOptions") or [])
     podman = bool(((info.get("host") or {}).get("security") or {}).get("rootless"))
     if not (docker or podman):

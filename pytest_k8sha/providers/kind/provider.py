@@ -392,7 +392,7 @@ def _remove(kind: Kind, cluster: str, kubeconfig: Path, *, half: bool) -> None:
         try:
             kind.delete(cluster, kubeconfig=kubeconfig)
         except EnvironmentFailure:
-            continue  # what it left is removed below, and what remains then is told
+            continue  # what it left is removed below, and what remains then is reported
     kind.engine.remove(cluster, settle=half)
 
 

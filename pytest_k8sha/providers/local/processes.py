@@ -19,7 +19,7 @@ needed: a controller manager that loses its lease ends, and expects to come back
 
 @dataclass
 class Child:
-    """One program: what it was told to be, and what it is."""
+    """One program: its desired state and its actual state."""
 
     component: str
     member: int

@@ -18,8 +18,9 @@ VOTERS = 3
 
 FULL = 0.8
 """The share of its quota from which a store counts as nearly full. At all of it etcd raises NOSPACE, and nothing can be
-written until somebody compacts, defragments and disarms (https://etcd.io/docs/v3.6/op-guide/maintenance/#space-quota);
-etcd's own mixin alerts at 80 % in one of its rules and 95 % in the other."""
+written until an operator compacts, defragments and disarms
+(https://etcd.io/docs/v3.6/op-guide/maintenance/#space-quota); etcd's own mixin alerts at 80 % in one of its rules and
+95 % in the other."""
 
 _MIB = 2**20
 

@@ -36,7 +36,7 @@ PACE = 10.0
 """Seconds between two nodes of a zone whose pods are given up (``--node-eviction-rate=0.1``)."""
 REPLACED = 15.0
 """Seconds that the scheduler has for a replacement on a cluster of the run. One that it has not placed by then finds no
-room while the node is lost, and is not waited for; elsewhere somebody may add nodes."""
+room while the node is lost, and is not waited for; elsewhere an autoscaler may add nodes."""
 BEFORE = 60.0
 """The most seconds to wait, before the loss, until every workload on the node is whole: as long as for the canary."""
 _LONGER = 2.0
@@ -321,7 +321,7 @@ class _Loss:
                 "tolerationSeconds; one with operator Exists alone tolerates everything",
             )
         elif subject.stateful and subject.gone:
-            # At most one of each name may run: the pod goes when its node says so, or somebody declares it lost.
+            # At most one of each name may run: the pod goes when its node says so, or a user declares it lost.
             self.measure(f"{subject.name} evicted after", subject.evicted)
             judge.that(
                 subject.least >= 1 or subject.replaced.hi is not None,

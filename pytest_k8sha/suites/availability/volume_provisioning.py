@@ -148,7 +148,7 @@ def _bound(cluster: Cluster, claim: Object, within: float) -> ObservedTransition
         requested = _clock.now() - begun
         status = claims.get(meta["name"], meta["namespace"]).get("status") or {}
         bound.look(so=status.get("phase") == "Bound", asked=requested, answered=_clock.now() - begun)
-        return bound.hi is not None or requested > within  # the last look is one after the goal, else nothing is told
+        return bound.hi is not None or requested > within  # a verdict needs one read after the time limit
 
     with suppress(WaitTimeout):
         eventually(look, what=f"claim {meta['name']} is bound", timeout=within + _LATE, interval=_EVERY, growth=1.0)

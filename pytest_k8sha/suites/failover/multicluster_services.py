@@ -26,7 +26,7 @@ PROPERTIES = ("about.k8s.io", "clusterproperties")
 IDENTITY = "cluster.clusterset.k8s.io"
 """The ClusterProperty that says what a cluster is called in its set (KEP-2149)."""
 SOURCE = ("lighthouse.submariner.io/sourceNamespace", "multicluster.kubernetes.io/service-name")
-"""The namespace and name of the service for which Submariner keeps an import that nobody uses, as labels or annotations
+"""The namespace and name of the service for which Submariner keeps an import that no pod uses, as labels or annotations
 (submariner-io/lighthouse, pkg/agent/controller)."""
 WANTED = {"Valid": "True", "Ready": "True", "Conflict": "False"}
 """What each condition of an export should say. An implementation may leave out all but the first."""

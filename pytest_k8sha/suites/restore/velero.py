@@ -277,7 +277,7 @@ def _lacking(
 
 def _choice(judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: VeleroPlan) -> Choice | None:
     """What a Schedule takes, by its template and the resource policy that this names; None where that is not there. The
-    judge is told of one that cannot be read or understood."""
+    judge gets a finding for one that cannot be read or understood."""
     template = _template(schedule)
     choice = Choice.of(template, cluster.kinds)
     policy_name = (template.get("resourcePolicy") or {}).get("name")

@@ -69,7 +69,7 @@ def _called(subject: dict[str, Any], namespace: str) -> str:
 
 
 def _identities(tenant: Tenant) -> set[str]:
-    """The users and groups of a tenant; those that the API server adds to everybody are none of its own."""
+    """The users and groups of a tenant; those that the API server adds to every user are none of its own."""
     personas = [persona for persona in tenant.personas.values() if not persona.account]
     groups = {group for persona in personas for group in persona.groups if not group.startswith("system:")}
     return {*tenant.expects.members, *groups, *(persona.user for persona in personas)}

@@ -122,7 +122,7 @@ def _sums(cluster: Cluster, namespaces: Sequence[str], *path: str) -> dict[str, 
 def _isolation(
     judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object, labels: Mapping[str, dict[str, str]]
 ) -> None:
-    """What the policies of the namespaces mean, by the project's own evaluation of them: for somebody else's pods and
+    """What the policies of the namespaces mean, by the project's own evaluation of them: for other tenants' pods and
     an address outside, for the tenant's own pods, and for those that are let in by name."""
     networking = spec.get("networking") or {}
     allowed = networking.get("allowedNamespaces") or []

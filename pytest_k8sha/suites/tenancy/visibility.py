@@ -56,7 +56,7 @@ SYSTEM = (
     ("kube-node-lease", "coordination.k8s.io", "leases"),
     ("default", "", "events"),
 )
-"""In namespaces of the cluster: events of controllers name everybody's objects, leases name the nodes."""
+"""In namespaces of the cluster: events of controllers name all tenants' objects, leases name the nodes."""
 
 PATHS = ("/metrics", "/debug/pprof/", "/logs/")
 """What the API server tells of itself; its metrics count requests by resource and namespace."""
@@ -88,7 +88,7 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             forbid(judge, persona, Attempt(f"read {path} of the API server", "GET", path))
 
 
-# --- what everybody may read -------------------------------------------------------------------------------------
+# --- what every user may read ------------------------------------------------------------------------------------
 
 
 def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:

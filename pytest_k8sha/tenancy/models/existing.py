@@ -1,4 +1,4 @@
-"""Tenants that somebody else made, by whatever means: a mapping file says who they are and how to act as them."""
+"""Tenants that exist, however they were made: a mapping file says who they are and how to act as them."""
 
 from __future__ import annotations
 

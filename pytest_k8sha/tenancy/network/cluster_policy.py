@@ -1,7 +1,7 @@
 """ClusterNetworkPolicy (``policy.networking.k8s.io/v1alpha2``) in the words of AdminNetworkPolicy, its predecessor.
 
 The rules mean the same; actions, ports and the tier are written otherwise (kubernetes-sigs/network-policy-api,
-apis/v1alpha2/clusternetworkpolicy_types.go). A field that is not known stays, so that whoever reads the result refuses
+apis/v1alpha2/clusternetworkpolicy_types.go). A field that is not known stays, so that the policy parser refuses
 it.
 """
 

@@ -131,7 +131,7 @@ class ConnectivityProber:
 
 
 def question(cell: Cell, nonce: str) -> str:
-    """What the agent is told to do for a cell."""
+    """The agent's request for a cell."""
     if cell.ask is Ask.DNS:
         return dial(cell.host, cell.port, "udp", dns_question(nonce))
     if cell.protocol != TCP:

@@ -1,4 +1,4 @@
-"""Who talks to whom: namespaces, pods, addresses that are no pods, services."""
+"""The ends of connections: namespaces, pods, addresses that are no pods, services."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ class Pod:
 
 @dataclass(frozen=True)
 class Address:
-    """Somebody who is no pod. ``node`` is set for an address of a node."""
+    """A peer that is no pod. ``node`` is set for an address of a node."""
 
     ip: str
     name: str = ""

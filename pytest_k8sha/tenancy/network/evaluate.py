@@ -163,8 +163,8 @@ def blanket_kind(peer: Peer | None) -> Blanket | None:
 def without_blanket_rules(policies: Iterable[Policy]) -> list[Policy]:
     """The policies without the rules that are for no particular peer.
 
-    A rule for everybody allows a destination without declaring it; judged by these policies, only what somebody wrote
-    down on purpose is allowed. A rule for everybody that names ports keeps them for no one.
+    A rule for all peers allows a destination without declaring it; judged by these policies, only what a user wrote
+    down on purpose is allowed. A rule for all peers that names ports keeps them for no one.
     """
     kept = []
     for policy in policies:

@@ -243,7 +243,7 @@ def _probe_until_ready(agent: Agent, ip: str, serves: Future[float]) -> dict[str
 def _first_connection(
     probes: Sequence[tuple[str, Lane]], arrived: Mapping[str, object], unread: Mapping[str, str], announced: float
 ) -> tuple[bool | None, str]:
-    """Whether one of the probes came through, and what is told of it."""
+    """Whether one of the probes came through, and what is reported of it."""
     through = [lane for token, lane in probes if token in arrived or answered(lane)]
     if through:
         first = min(lane.sent for lane in through)

@@ -102,7 +102,7 @@ class Selector(Strict):
 
     @property
     def particular(self) -> bool:
-        """Whether it says who is meant. Who is not meant says nothing of who is, and every namespace has a name."""
+        """Whether it selects by a value. An exclusion selects nothing particular, and every namespace has a name."""
         return bool(self.match_labels) or any(
             expression.operator == "In" or (expression.operator == "Exists" and expression.key != NAME_LABEL)
             for expression in self.match_expressions or []

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 USUAL = (TCP, 8080)
 OUTSIDE = "192.0.2.10"
-"""An address of TEST-NET-1 (RFC 5737): somebody who is no pod of this cluster."""
+"""An address of TEST-NET-1 (RFC 5737): a peer that is no pod of this cluster."""
 
 Look = dict[str, str]
 Door = tuple[Look, Look, tuple[tuple[str, int | str], ...]]

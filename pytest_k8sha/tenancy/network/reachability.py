@@ -241,7 +241,8 @@ def _may_be(peer: Peer, target: Pod) -> bool:
 
 
 def is_for_everybody(peer: Peer) -> bool:
-    """Whether pods of any namespace can be this peer. The creator of a pod chooses its labels, so these name nobody."""
+    """Whether pods of any namespace can be this peer. The creator of a pod chooses its labels, so these restrict
+    nothing."""
     if peer.ip_block is not None:
         return not peer.ip_block.particular
     return peer.namespace_selector is not None and not peer.namespace_selector.particular

@@ -96,7 +96,7 @@ class Survey:
     lifted: Settled
     settled: Settled
     visitors: Mapping[str, Visitor] = field(default_factory=dict)
-    """Who comes from a namespace that stands in for a declared visitor's."""
+    """Pods of a namespace that stands in for a declared visitor's."""
     tenants: Sequence[Tenant] = ()
     unasked: Mapping[str, str] = field(default_factory=dict)
     """What was left out of the table, and why."""
@@ -106,7 +106,7 @@ class Survey:
         return self.settled.table
 
     def tenant(self, endpoint: Any) -> str:
-        """The tenant that a pod belongs to; empty for everybody else."""
+        """The tenant that a pod belongs to; empty for any other pod."""
         return _owner(self.owner, endpoint)
 
     def to(self, *addresses: Address) -> list[Cell]:
