@@ -106,6 +106,7 @@ def pack(
 
 
 @evidence.command("controls")
+@options.debug
 def print_controls() -> None:
     """Print the mapping of drills to controls, for a compliance owner to confirm."""
     from pytest_k8sha.reports import controls
