@@ -196,8 +196,9 @@ def read(text: Text) -> Document:
                 message = (
                     f"it has {variable.raw}, as templates do, and was not rendered: envsubst < FILE | k8sha lint -"
                 )
-                return Document(findings=[_finding(UNREADABLE, text, tree.Mistake(*variable.place, ""), message)])
-            result.findings += report.findings
+                result.findings.append(_finding(UNREADABLE, text, tree.Mistake(*variable.place, ""), message))
+            else:
+                result.findings += report.findings
     return result
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from pytest_k8sha.chaos.lint import tree
@@ -118,6 +118,7 @@ FIELDS = [(index, *path) for index, obj in enumerate(OBJECTS) for path in _field
     st.sampled_from(FIELDS),
     st.sampled_from([None, [], {}, "x", "", 0, -1, True, 1.5, [None], ["x"], [{}], {"x": "y"}, "50%", "${NAME}"]),
 )
+@example((0, "spec"), "${NAME}")
 def test_no_value_in_any_field_is_too_much(path: tuple[Any, ...], value: Any) -> None:
     """Whatever a field holds, the rules judge the other objects."""
     objects = copy.deepcopy(OBJECTS)
