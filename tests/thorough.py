@@ -16,7 +16,14 @@ def examples(few: int, many: int) -> settings:
 
 
 def load_profile() -> None:
-    """What holds for every test that says nothing else. A busy machine is slow; that says nothing about the code."""
+    """What holds for every test that says nothing else. A busy machine is slow; that says nothing about the code.
+    Only a thorough run draws new examples."""
     most = 1000 if THOROUGH else 20
-    settings.register_profile("k8sha", deadline=None, suppress_health_check=[HealthCheck.too_slow], max_examples=most)
+    settings.register_profile(
+        "k8sha",
+        deadline=None,
+        suppress_health_check=[HealthCheck.too_slow],
+        max_examples=most,
+        derandomize=not THOROUGH,
+    )
     settings.load_profile("k8sha")
