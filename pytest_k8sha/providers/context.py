@@ -10,6 +10,7 @@ from pytest_k8sha.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.kube import kubeconfig
 from pytest_k8sha.model import Impact
 from pytest_k8sha.providers.base import ClusterState, Provider
+from pytest_k8sha.providers.local import layout, ports
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -67,3 +68,8 @@ class ContextProvider(Provider):
 
     def capabilities(self, state: ClusterState) -> Mapping[str, str]:  # noqa: ARG002
         return {}
+
+    def dial(self, state: ClusterState, address: str, port: int) -> tuple[str, int]:  # noqa: ARG002
+        """A local cluster that is named as a context advertises addresses that are not its own: none is dialled."""
+        is_local = address.startswith(layout.UNROUTED) and ports.FIRST <= port <= ports.LAST
+        return layout.CLOSED_PORT if is_local else (address, port)

@@ -148,6 +148,14 @@ def test_tenants_are_judged_without_a_mapping(prod: Production) -> None:
     assert {is_dry(event) for event in prod.writes(model)} == {True}
 
 
+def test_the_addresses_that_a_local_cluster_advertises_are_not_dialled(prod: Production) -> None:
+    """Also where it is named as a context; the boundary of the tests would notice. The checks have no verdict then."""
+    cluster = f"--cluster=prod=context,kubeconfig={prod.kubeconfig()}"
+    prod.run("run", cluster, "--out=advertised", SKIP.replace("skip", "check"))
+    results = reports.load([prod.work / "advertised" / "record.jsonl"]).results
+    assert [result.verdict in JUDGED for result in results] == [False, False]
+
+
 def test_the_printed_role_is_enough_and_only_reads(prod: Production) -> None:
     """`tenants find`, `rbac --tenants` and a run with that role: the verdicts of cluster-admin."""
     mapping = prod.work / "tenants.yaml"

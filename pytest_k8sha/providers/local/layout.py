@@ -41,6 +41,8 @@ class Member:
 
 UNROUTED = "192.0.2."
 """How the addresses of TEST-NET-1 begin."""
+CLOSED_PORT = ("127.0.0.1", 1)
+"""Dialled instead of such an address where it leads to no member: some site may use the network after all."""
 
 PORTS_PER_MEMBER = 5
 LINK_PORTS = 2

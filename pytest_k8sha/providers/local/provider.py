@@ -19,7 +19,7 @@ from pytest_k8sha.providers.local import commands, layout, ports
 from pytest_k8sha.providers.local.components import server_gates
 from pytest_k8sha.providers.local.control import Control, SupervisorGone
 from pytest_k8sha.providers.local.faults import LocalFaults
-from pytest_k8sha.providers.local.layout import UNROUTED, Layout, Member
+from pytest_k8sha.providers.local.layout import CLOSED_PORT, UNROUTED, Layout, Member
 from pytest_k8sha.providers.local.options import LocalOptions
 from pytest_k8sha.providers.local.storage import LocalStorage
 from pytest_k8sha.settings import Settings
@@ -195,8 +195,8 @@ class LocalProvider:
         return LocalStorage(self._layout(state), Control(Path(state.place)), tools, self.etcd(state))
 
     def dial(self, state: ClusterState, address: str, port: int) -> tuple[str, int]:
-        """The advertised address of a member leads to its port on 127.0.0.1, another one of that network to a port of
-        this machine at which nothing listens: some site may use the network after all. Any other is what it is.
+        """The advertised address of a member leads to its port on 127.0.0.1, another one of that network to
+        `CLOSED_PORT`. Any other is what it is.
 
         The advertised port is not used: the members write the endpoints of ``default/kubernetes`` by turns, and each
         gives its own port to all of them.
@@ -204,7 +204,7 @@ class LocalProvider:
         for member in self._layout(state).members:
             if member.advertised == address:
                 return "127.0.0.1", member.api
-        return ("127.0.0.1", 1) if address.startswith(UNROUTED) else (address, port)
+        return CLOSED_PORT if address.startswith(UNROUTED) else (address, port)
 
     def issuer(self, state: ClusterState) -> Any:
         from pytest_k8sha.providers.local.certs import LocalIssuer
