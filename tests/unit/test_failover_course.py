@@ -464,3 +464,22 @@ def test_the_return_of_a_standby_is_not_the_order(
     order, restored = trial.faults
     assert trial.recovery().lo <= restored.start - order.start
     assert refuses or trial.recovery().lo > square.plan.objectives.pause
+
+
+@pytest.mark.parametrize("failovers", [1, 2])
+def test_a_failover_during_the_warm_up_is_no_part_of_the_trial(
+    failovers: int, square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The traffic starts anew, so that no write of the standby looks like a second writer; twice is inconclusive."""
+    town: Any = square.mechanism
+    start, attempts = square.traffic, count(1)
+
+    def traffic() -> Any:
+        town.serving = "west" if next(attempts) <= failovers else "east"
+        return start()
+
+    monkeypatch.setattr(square, "traffic", traffic)
+    with pytest.raises(Inconclusive, match="left east twice") if failovers == 2 else nullcontext():
+        with square.served() as users:
+            assert {ack.member for ack in users.answers()} == {"east"}
+    assert town.serving == "east"

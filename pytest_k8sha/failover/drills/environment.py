@@ -96,9 +96,7 @@ class DrillEnvironment:
     def served(self) -> Iterator[Traffic]:
         """Users at work, and a standby that is fit also under their load: one that falls behind takes nothing over.
         Raises as `ready`."""
-        self.ready()
-        with self.traffic() as traffic:
-            self.ready()
+        with self._warmed_up() as traffic:
             # Whatever moves them in the block: they are back at its end, or the journal knows how they come back.
             how = self.plan.mechanism.object
             cluster = self.clusters[how.cluster if how else self.first]
@@ -106,6 +104,23 @@ class DrillEnvironment:
             number = undo.begin(cluster, f"the users of {self.first}", way=undo_spec, apart=how is None)
             yield traffic
             undo.end(cluster, number)
+
+    @contextmanager
+    def _warmed_up(self) -> Iterator[Traffic]:
+        """Traffic during which the service has not moved: a failover before the fault would look like two writers."""
+        for _ in range(2):
+            self.ready()
+            with self.traffic() as traffic:
+                stayed = self.mechanism.status().active == self.first
+                self.ready()
+                if stayed and self.mechanism.status().active == self.first:
+                    yield traffic
+                    return
+        self.ready()
+        raise Inconclusive(
+            f"the service left {self.first} twice before any fault, so no failover can be tried",
+            remedy=f"see why the mechanism's health checks of {self.first} fail under the drill's traffic",
+        )
 
     def ready(self) -> None:
         """Waits until the first member serves and another one could take over; orders the first back where need be.
