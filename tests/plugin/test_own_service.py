@@ -16,7 +16,7 @@ import asyncio, http.server, threading, psutil
 from pytest_k8sha.errors import NodesSimulated, UsageError
 
 def test_checks_judge_the_objects_of_this_test(cluster, apply):
-    with pytest.raises(Inconclusive, match="zero subjects"):
+    with pytest.raises(Inconclusive, match="no running workload"):
         cluster.check("AVL-PDB-001")
     apply("k8s/")
     cluster.check("AVL-PDB-001", "AVL-PDB-003")
