@@ -171,12 +171,6 @@ def test_a_server_that_hangs_is_not_waited_for(east: Cluster, leaky: Tenant) -> 
 LEAKS = {
     "the viewer's star takes in the secrets": (secrets.judge_viewers, "viewer", "list secrets", '"tenant-viewer'),
     "the admin writes endpoints": (hijacking.judge_endpoints, "admin", "endpoints", '"tenant-admin'),
-    "exec shows the developer mounted secrets": (
-        pod_access.judge_own_pods,
-        "developer",
-        "exec in",
-        "mounts the secret",
-    ),
 }
 
 
@@ -189,6 +183,14 @@ def test_each_leak_of_the_handbook_is_told_in_words(leak: str, east: Cluster, le
     judged(*arguments)
     findings = [f"{f.subject} {f.seen}" for f in judge.findings if f.verdict is Verdict.FAILED]
     assert [text for text in findings if all(word in text for word in words)], "\n".join(findings)
+
+
+def test_exec_is_no_leak_for_personas_that_read_the_secrets_anyway(east: Cluster, leaky: Tenant) -> None:
+    """The handbook's developer is left out with that reason. The mutant developer-exec has one who may not read."""
+    judge = Judge()
+    pod_access.judge_own_pods(judge, east, [leaky])
+    (finding,) = (finding for finding in judge.findings if "developer" in finding.subject)
+    assert (finding.verdict, finding.seen) == (Verdict.NOT_EVALUATED, "the tenant's developer reads the secrets anyway")
 
 
 def test_what_remains_of_a_tenant_is_found(east: Cluster, leaky: Tenant) -> None:
