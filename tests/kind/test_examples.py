@@ -89,7 +89,8 @@ def test_init_and_the_action(team: Team, images: Images) -> None:
     """The test that `k8sha init` writes passes by the lines of the action that it copies, and the summary says so."""
     team.run("k8sha init --ci github --package pytest-k8sha")
     action = yaml.safe_load((team.home / "shop/.github/actions/pytest-k8sha/action.yml").read_text())
-    *_, test, show = (step["run"] for step in action["runs"]["steps"] if "run" in step)
+    scripts = [step["run"] for step in action["runs"]["steps"] if "run" in step]
+    *_, test, show = (script for script in scripts if "k8sha nightly" not in script)
     summary = team.home / "summary.md"
     output = team.run(test + show, NODE_IMAGE=images.node, TESTS="tests/cluster", GITHUB_STEP_SUMMARY=str(summary))
     assert "1 passed" in output
