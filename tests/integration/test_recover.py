@@ -51,6 +51,13 @@ class Rig(Home):
     def argv(self) -> list[str | Path]:
         return ["run", SUITE, "--fleet", "fleet.yaml", "--out", "out"]
 
+    def run_to_the_end(self) -> None:
+        """Measures the length of a run."""
+        clock = _clock.Deadline(0)
+        done = self.run(*self.argv())
+        self.seconds = clock.spent
+        assert done.code == 0, done.stdout + done.stderr
+
     def assert_nothing_is_left(self, context: str) -> None:
         assert not self.processes(without=str(self.state / "fleets" / "kept")), context
         assert list((self.state / "runs").glob("*")) == [], context
@@ -85,10 +92,7 @@ def test_a_run_that_ends_leaves_nothing(rigs: list[Rig]) -> None:
     beside another run as when they are killed."""
 
     def one(rig: Rig) -> None:
-        clock = _clock.Deadline(0)
-        done = rig.run(*rig.argv())
-        rig.seconds = clock.spent
-        assert done.code == 0, done.stdout + done.stderr
+        rig.run_to_the_end()
         rig.assert_nothing_is_left("after a run that ended")
         assert rig.json("recover")["runs"] == []
 
@@ -101,7 +105,6 @@ def test_a_run_that_ends_leaves_nothing(rigs: list[Rig]) -> None:
 def test_nothing_is_left_after_sigkill_at_any_moment(count: int, rigs: list[Rig], record_property: Any) -> None:
     """SIGKILL at random moments, of pytest alone and of the whole process group in turn: a dry run tells what is
     left and touches nothing, one `recover` leaves no process, port, folder, file or object, a second finds nothing."""
-    assert all(rig.seconds for rig in rigs), "the length of the run was not measured"
     chance = random.Random(SEED)  # noqa: S311 - moments, not secrets
     # One moment in each equal part of the run, so that each part of it is hit: start, clusters, tests, teardown. Each
     # side takes every second one, and kills in both ways.
@@ -109,6 +112,8 @@ def test_nothing_is_left_after_sigkill_at_any_moment(count: int, rigs: list[Rig]
     turns = [[(share, (index // SIDES) % 2 == 0) for index, share in enumerate(shares)][n::SIDES] for n in range(SIDES)]
 
     def one(rig: Rig, turns: list[tuple[float, bool]]) -> list[str]:
+        if not rig.seconds:  # this test runs alone
+            rig.run_to_the_end()
         return [killed(rig, share * rig.seconds, group=group) for share, group in turns]
 
     with ThreadPoolExecutor(SIDES) as sides:
@@ -121,6 +126,8 @@ def killed(rig: Rig, moment: float, *, group: bool) -> str:
     clock = _clock.Deadline(moment)
     program = rig.start(*rig.argv())
     program.wait(clock.left)
+    if program.code is not None:  # the machine is less busy than it was: later moments count by this run
+        rig.seconds = clock.spent
     how = kill(program, group=group) if program.code is None else "it had ended"
     context = f"{moment:.2f} s, killed: {how}; {rig.log}"
     rig.told += _dry_run(rig, context)
