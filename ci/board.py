@@ -67,7 +67,7 @@ class Board:
         try:
             while waiting or self._running:
                 for lane in [one for one in waiting if not one.after or one.after in self.done]:
-                    if lane.places <= PLACES - sum(course.lane.places for course in self._running):
+                    if min(lane.places, PLACES) <= PLACES - sum(course.lane.places for course in self._running):
                         waiting.remove(lane)
                         after = [one for one in waiting if one.after == lane.name]
                         if any(map(fits, after or [lane])):
