@@ -28,7 +28,7 @@ from pytest_k8sha._wait import eventually
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.fleet.provisioner import ClusterProvisioner
 from pytest_k8sha.fleet.spec import FleetSpec
-from pytest_k8sha.model import Run
+from pytest_k8sha.model import LABEL_OWNER, LABEL_RUN, Run
 from pytest_k8sha.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.providers.registry import Registry
 from pytest_k8sha.settings import Settings, bundled
@@ -93,7 +93,8 @@ def original(folder: Path) -> dict[str, str]:
             for item in cluster.resource(kind.api_version, kind.kind).list():
                 meta = item["metadata"]
                 meta |= {"resourceVersion": "", "creationTimestamp": "2026-01-01T00:00:00Z"}
-                meta.get("labels", {}).pop(HEARTBEAT_LABEL, None)
+                for label in (HEARTBEAT_LABEL, LABEL_RUN, LABEL_OWNER):  # the namespaces of runs are no tenants
+                    meta.get("labels", {}).pop(label, None)
                 path = ["/registry", ETCD_NAMES.get(kind.plural, kind.plural), meta.get("namespace"), meta["name"]]
                 objects["/".join(filter(None, path))] = json.dumps(item)
         nodes = "|".join(node["metadata"]["name"] for node in cluster.resource("v1", "Node").list())
@@ -145,6 +146,7 @@ def measure(cluster: Cluster, out: Path) -> float:
     busy = bystander(cluster, running)
     wall, cpu, megabytes = clock.spent, sum(psutil.Process().cpu_times()[2:4]) - before, max(memory) / 1e6
     model = reports.load([out / "record.jsonl"])
+    assert any(r.check == "TEN-ACC-001" and r.verdict != "not evaluated" for r in model.results), "no tenant was judged"
     print(
         f"  {wall:.0f} s ({wall / 60:.2f} of the target), {cpu:.1f} CPU s, {megabytes:.0f} MB ({megabytes / 300:.2f})"
     )
