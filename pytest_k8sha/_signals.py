@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import os
 import signal
 import threading
@@ -96,8 +97,13 @@ class Interruption:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: object, trace: TracebackType | None) -> None:
-        if kind is not KeyboardInterrupt:  # else the process ends, and what it still has to say is not cut short
+        if kind is not KeyboardInterrupt:
             self.let_go()
+            return
+        # The process ends, and its last words and its exit code stay. Python removes handlers while it shuts down, but
+        # leaves ignored signals ignored.
+        for number in self._before:
+            atexit.register(signal.signal, number, signal.SIG_IGN)
 
 
 def held() -> bool:

@@ -1,4 +1,4 @@
-"""Whoever is told to end takes back first what he began, and is not kept from it."""
+"""A process that gets a signal to end first takes back what it began, and no further signal stops that."""
 
 from __future__ import annotations
 
@@ -48,6 +48,21 @@ stopped = threading.Event()
 with Interruption(stopped=stopped):
     Path("begun").touch()
     sys.exit(not stopped.wait(60))
+"""
+
+SIGNALLED_AT_SHUTDOWN = """
+import os, signal
+
+class Late:
+    def __del__(self, kill=os.kill, pid=os.getpid(), number=signal.SIGTERM):
+        kill(pid, number)
+
+late = Late()
+try:
+    with Interruption():
+        raise KeyboardInterrupt
+except KeyboardInterrupt:
+    sys.exit(130)
 """
 
 HELPED = """
@@ -188,3 +203,8 @@ def test_what_others_handle_is_theirs() -> None:
         assert [signal.getsignal(number) for number in ALL] == there
     finally:
         signal.signal(signal.SIGTERM, mine)
+
+
+def test_a_signal_during_shutdown_keeps_the_exit_code(tmp_path: Path) -> None:
+    """A supervisor's second SIGTERM may arrive after Python has removed the handlers."""
+    assert Child(tmp_path, SIGNALLED_AT_SHUTDOWN).ends() == 130
