@@ -33,7 +33,7 @@ def record_measurements(context: Context, *, complete: bool) -> None:
                 "alarm", "first failure that the drill itself measured", at=min(failure, fault.start + recovery.hi)
             )
         if recovery.bounded:
-            recorder.event("service back", f"{recovery} s after {fault.name}", at=fault.start + recovery.hi)
+            recorder.event("service back", f"{recovery.rounded()} s after {fault.name}", at=fault.start + recovery.hi)
     for name, clause in context.drill.objectives.items():
         measurement = monitor.measure(clause)
         value, verdict, method = measurement.value, measurement.verdict, measurement.method
@@ -41,8 +41,8 @@ def record_measurements(context: Context, *, complete: bool) -> None:
             verdict, method = Verdict.INCONCLUSIVE, f"{method}; the drill did not run all its steps"
         elif verdict is Verdict.PASSED and monitor.unrecovered and name == "rpo":
             verdict, method = Verdict.INCONCLUSIVE, f"{method}; read only after the drill had ended the fault"
-        lo = math.floor(value.lo * 1000) / 1000 if value and math.isfinite(value.lo) else None
-        hi = math.ceil(value.hi * 1000) / 1000 if value and value.bounded else None
+        lo = value.rounded().lo if value and math.isfinite(value.lo) else None
+        hi = value.rounded().hi if value and value.bounded else None
         fields = {"lo": lo, "hi": hi, "verdict": verdict, "method": method}
         recorder.write(context.drill.planned_objective(name).model_copy(update=fields))
     if monitor.sources:

@@ -57,6 +57,12 @@ class Interval:
         """The same, where it is known that the value is not below ``floor``."""
         return Interval(max(self.lo, floor), max(self.hi, floor))
 
+    def rounded(self) -> Interval:
+        """The smallest interval of whole thousandths that contains this one."""
+        lo = math.floor(round(self.lo * 1000, 6)) / 1000 if math.isfinite(self.lo) else self.lo
+        hi = math.ceil(round(self.hi * 1000, 6)) / 1000 if math.isfinite(self.hi) else self.hi
+        return Interval(lo, hi)
+
     def __str__(self) -> str:
         return f"[{_figure(self.lo)}, {_figure(self.hi)}]"
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -133,3 +135,10 @@ def test_what_the_probe_cannot_resolve_is_refused(text: str, rate: float, timeou
         return
     with pytest.raises(UsageError, match=said):
         objective.fit(rate, timeout)
+
+
+def test_an_interval_is_rounded_outwards() -> None:
+    """The true value stays inside, and whole thousandths stay as they are."""
+    assert Interval(8.5036, 8.7652).rounded() == Interval(8.503, 8.766)
+    assert Interval(1.001, 2.007).rounded() == Interval(1.001, 2.007)
+    assert Interval(0.0, math.inf).rounded() == Interval(0.0, math.inf)
