@@ -69,7 +69,8 @@ def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
     """The liveness probe does not restart a container that the readiness probe would only take out of service.
 
     Both may check the same thing where the liveness probe fails later, as the Kubernetes documentation of probes
-    recommends. A workload that gets no requests is in no service.
+    recommends, or where they only open a TCP connection: the kernel accepts it however slow a dependency is. A workload
+    that gets no requests is in no service.
     """
     for workload in filter(inventory.gets_requests, inventory.workloads):
         for container in [*workload.containers, *workload.sidecars]:
@@ -82,7 +83,7 @@ def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
             seconds = {"readiness": _patience(ready), "liveness": _patience(live)}
             yield RuleResult(
                 name,
-                ok=not identical or seconds["liveness"] > seconds["readiness"],
+                ok=not identical or live.get("tcpSocket") is not None or seconds["liveness"] > seconds["readiness"],
                 seen=(
                     f"liveness asks the same as readiness ({_asked(ready)}); it acts after {seconds['liveness']} s, "
                     f"readiness after {seconds['readiness']} s"

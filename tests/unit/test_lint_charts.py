@@ -42,7 +42,7 @@ FINDINGS = {
     },
     "aws-vpc-cni": {"aws-node": "AVL-WRK-004"},
     "chaos-mesh": {"chaos-daemon": "AVL-PRB-001 AVL-WRK-003 AVL-WRK-004"},
-    "cloudnative-pg-barman": {"barman-cloud": "AVL-PRB-002 AVL-WRK-001 AVL-WRK-003 AVL-WRK-004 AVL-WRK-006"},
+    "cloudnative-pg-barman": {"barman-cloud": "AVL-WRK-001 AVL-WRK-003 AVL-WRK-004 AVL-WRK-006"},
     "cockroachdb": {"cockroachdb": "AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
     "coredns": {"coredns": "AVL-WRK-001 AVL-WRK-006"},
     "elasticsearch": {"elasticsearch": "AVL-PRB-001 AVL-WRK-003"},
@@ -54,7 +54,7 @@ FINDINGS = {
     "nats": {"nats": "AVL-SPR-001 AVL-WRK-004"},
     "online-boutique": {
         "email": "AVL-PRB-001 AVL-PRB-002 AVL-WRK-001 AVL-WRK-003",
-        "redis-cart": "AVL-PRB-001 AVL-PRB-002 AVL-WRK-001 AVL-WRK-003",
+        "redis-cart": "AVL-PRB-001 AVL-WRK-001 AVL-WRK-003",
     },
     "podinfo": {"podinfo": "AVL-SPR-001 AVL-WRK-003 AVL-WRK-004"},
     "promtail": {"promtail": "AVL-WRK-004"},

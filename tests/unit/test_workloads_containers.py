@@ -104,6 +104,13 @@ def test_liveness_and_readiness_differ(change: dict[str, Any], ok: bool) -> None
     assert [one.ok for one in containers.distinct_probes(inventory(workload(pod=pod(probes))))] == [ok]
 
 
+def test_equal_tcp_probes_restart_nothing_for_a_slow_dependency() -> None:
+    """A port that listens takes connections while the program waits for its database."""
+    probe = {"tcpSocket": {"port": 8080}}
+    probes = {"ports": [PORT], "readinessProbe": probe, "livenessProbe": probe}
+    assert [result.ok for result in containers.distinct_probes(inventory(workload(pod=pod(probes))))] == [True]
+
+
 def test_containers_without_both_probes_are_not_compared() -> None:
     """Nothing to compare is no subject; whether probes are there is another check's question."""
     assert not list(containers.distinct_probes(inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]})))))
