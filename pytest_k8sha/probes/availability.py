@@ -19,7 +19,7 @@ from pytest_k8sha._wait import eventually
 from pytest_k8sha.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
 from pytest_k8sha.probes.objective import FASTEST, Objective
 from pytest_k8sha.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
-from pytest_k8sha.probes.sample import Outcome, SampleFile
+from pytest_k8sha.probes.sample import Outcome, SampleFile, completed
 from pytest_k8sha.probes.steady_errors import MIN_REQUESTS, WINDOW
 from pytest_k8sha.probes.target import Target
 from pytest_k8sha.probes.windows import blind
@@ -181,10 +181,8 @@ class Probe:
         self._has_baseline = True
 
         def error_free() -> bool:
-            samples = sorted(self.samples(), key=lambda sample: sample.k)
-            # A request that is still under way may fail yet.
-            completed = [s for index, s in enumerate(samples) if s.k == samples[0].k + index]
-            sent = [sample for sample in completed if sample.outcome is not Outcome.MISSED]
+            samples = self.samples()
+            sent = completed(samples, first=min((sample.k for sample in samples), default=0))
             return len(sent) >= MIN_REQUESTS and all(sample.ok for sample in sent[-WINDOW:])
 
         with suppress(WaitTimeout):

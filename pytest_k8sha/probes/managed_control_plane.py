@@ -40,7 +40,7 @@ def find(cluster: Cluster) -> ManagedService | None:
     """The service that runs the control plane of a cluster; None for any other cluster."""
     nodes: list[dict[str, Any]] = []
     with suppress(RequestError):  # without the right to list them the version has to do
-        nodes = cluster.resource("v1", "Node").list()
+        nodes = cluster.snapshot.current("v1", "Node")
     return managed_by(cluster.capabilities.version, nodes)
 
 

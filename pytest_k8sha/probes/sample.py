@@ -14,7 +14,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from pathlib import Path
 
 
@@ -53,6 +53,12 @@ class Sample(NamedTuple):
     @property
     def ok(self) -> bool:
         return self.outcome is Outcome.OK
+
+
+def completed(samples: Iterable[Sample], first: int) -> list[Sample]:
+    """The requests that were sent, from number ``first`` up to one that is still under way and may fail yet."""
+    ordered = sorted(samples, key=lambda sample: sample.k)
+    return [s for number, s in enumerate(ordered, first) if s.k == number and s.outcome is not Outcome.MISSED]
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ from pytest_k8sha._wait import eventually
 from pytest_k8sha.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.probes.availability import SETTLE
 from pytest_k8sha.probes.outage import LEAST, Fault
-from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.probes.sample import completed
 from pytest_k8sha.probes.summary import summary
 from pytest_k8sha.probes.target import Target
 from pytest_k8sha.resilience.service_route import ServiceRoute, await_termination
@@ -122,10 +122,7 @@ class Traffic:
         probe, count = self.probe, max(LEAST, round(self._spec.rate))
 
         def latest() -> list[Sample]:
-            """The last requests before the first that is still under way."""
-            ordered = sorted(probe.samples(), key=lambda sample: sample.k)
-            complete = [sample for index, sample in enumerate(ordered) if sample.k == index]
-            return [sample for sample in complete if sample.outcome is not Outcome.MISSED][-count:]
+            return completed(probe.samples(), first=0)[-count:]
 
         def problem(samples: list[Sample]) -> str:
             failures = [f"{sample.outcome} {sample.detail}".strip() for sample in samples if not sample.ok]
