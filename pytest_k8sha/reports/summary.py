@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.reports import missing_rights
 from pytest_k8sha.reports.compare import compare
-from pytest_k8sha.reports.labels import first_seen, headline, judged, plural, unjudged_critical
+from pytest_k8sha.reports.labels import first_seen, headline, judged, listed, plural, unjudged_critical
 from pytest_k8sha.reports.model import severity_rank
 
 if TYPE_CHECKING:
@@ -104,11 +104,18 @@ def left_out(model: ReportModel, n: int = REASONS) -> list[str]:
 
 
 def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
-    """Results by the reason of their verdict, the most frequent first."""
-    groups: dict[str, list[Result]] = {}
+    """Results by the reason of their verdict, the most frequent first. Reasons that differ only in the cluster that
+    they begin with are one."""
+    groups: dict[tuple[bool, str], list[Result]] = {}
     for result in results:
-        groups.setdefault(result.reason or "no reason was recorded", []).append(result)
-    return sorted(groups.items(), key=lambda item: (-len(item[1]), item[0]))
+        reason = result.reason.removeprefix(f"cluster {result.cluster}: ")
+        groups.setdefault((reason != result.reason, reason or "no reason was recorded"), []).append(result)
+    labelled = []
+    for (names_cluster, reason), members in groups.items():
+        names = sorted({result.cluster for result in members})
+        clusters = f"cluster{'s' if len(names) > 1 else ''} {listed(names)}: " if names_cluster else ""
+        labelled.append((clusters + reason, members))
+    return sorted(labelled, key=lambda item: (-len(item[1]), item[0]))
 
 
 def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:

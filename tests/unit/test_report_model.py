@@ -224,6 +224,13 @@ def test_what_was_not_looked_at_stands_beside_what_passed() -> None:
     assert "%" not in tiles
 
 
+def test_one_reason_on_several_clusters_is_one_line() -> None:
+    """The line names the clusters, and counts their results together."""
+    reason = "needs nodes:real"
+    results = [result("not evaluated", "A", cluster=name, reason=f"cluster {name}: {reason}") for name in ("a", "b")]
+    assert f"    2  clusters a and b: {reason}" in lines(merge([record_of(*results)]))
+
+
 def test_a_cluster_that_did_not_come_up_is_told_once() -> None:
     """Its tests have no result each; the headline names it, and what passed elsewhere is not all that there was."""
     gone = {"name": "west", "problem": "etcd did not start; remedy: free its port", "unjudged": 88}
