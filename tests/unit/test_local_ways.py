@@ -78,7 +78,7 @@ def test_conda_forge(settings: Settings, tmp_path: Path, name: str) -> None:
     (line,) = asked.read_text().splitlines()
     assert f"/{name} create -y" in line
     assert "--override-channels -c conda-forge kubernetes-server>=1.34.0,<1.37" in line
-    assert "Kubernetes 1.34.3: no version was asked for, and it was there first" in said
+    assert "Kubernetes 1.34.3: no version was asked for, and it is the newest that was quick to get" in said
     assert not list((settings.cache / "src").iterdir())
 
 

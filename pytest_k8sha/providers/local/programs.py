@@ -206,7 +206,7 @@ class Finder:
     def _tell(self, server: InstalledProgram) -> None:
         """Says why a cluster has another Kubernetes version than the newest that is supported."""
         if server.version != self.kubernetes:
-            why = f"it is what {server.source} has" if server.named else "it was there first"
+            why = f"it is what {server.source} has" if server.named else "it is the newest that was quick to get"
             self.progress(f"Kubernetes {server.version}: no version was asked for, and {why}")
 
 
