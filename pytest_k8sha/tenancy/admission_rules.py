@@ -116,15 +116,15 @@ def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
     """Those of the cluster, as they are for a namespace. Raises `ApiError` and `TransportError`."""
     labels = cluster.resource("v1", "Namespace").get(namespace)["metadata"].get("labels") or {}
     rules = []
-    for configuration in cluster.resource(API, "ValidatingWebhookConfiguration").list():
+    for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration"):
         for webhook in configuration.get("webhooks") or []:
             where = _elsewhere(f"webhook {webhook['name']}", webhook, namespace, labels)
             parts = tuple(webhook.get("rules") or ())
             policy = webhook.get("failurePolicy", "Fail")
             rules.append(AdmissionRule(f"webhook {webhook['name']}", webhook, parts, policy, elsewhere=where))
     try:
-        bindings = cluster.resource(API, "ValidatingAdmissionPolicyBinding").list()
-        policies = {p["metadata"]["name"]: p for p in cluster.resource(API, "ValidatingAdmissionPolicy").list()}
+        bindings = cluster.snapshot.current(API, "ValidatingAdmissionPolicyBinding")
+        policies = {p["metadata"]["name"]: p for p in cluster.snapshot.current(API, "ValidatingAdmissionPolicy")}
     except NotEvaluated:  # the cluster does not have the kinds
         return rules
     for binding in bindings:

@@ -138,6 +138,7 @@ def test_cloud_dns_needs_no_pod(version: str, cloud: bool) -> None:
     objects: dict[str, list[Any]] = {"Service": [service()], "Node": nodes(), "Pod": []}
     cluster: Any = SimpleNamespace(
         capabilities=SimpleNamespace(version=version),
+        snapshot=SimpleNamespace(current=lambda _, kind: objects[kind]),
         resource=lambda _, kind: SimpleNamespace(list=lambda *_, **__: objects[kind]),
     )
     judge = Judge()

@@ -33,7 +33,8 @@ def read(
     }
     namespace = {"metadata": {"name": "acme", "labels": {"team": "acme"}}}
     cluster: Any = SimpleNamespace(
-        resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind], get=lambda _: namespace)
+        resource=lambda *_: SimpleNamespace(get=lambda _: namespace),
+        snapshot=SimpleNamespace(current=lambda _, kind: objects[kind]),
     )
     (found,) = admission_rules.read(cluster, "acme")
     return found

@@ -31,7 +31,7 @@ def served(cluster: Cluster) -> list[Listener]:
             host, port = cluster.provider.dial(cluster.state, endpoint.address, endpoint.port)
             listeners.append(Listener("kube-apiserver", number, host, port))
     if "nodes:real" in cluster.capabilities.known:
-        for node in cluster.resource("v1", "Node").list():
+        for node in cluster.snapshot.current("v1", "Node"):
             status = node.get("status") or {}
             port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get("Port") or 0
             address = next((a["address"] for a in status.get("addresses") or [] if a["type"] == "InternalIP"), "")

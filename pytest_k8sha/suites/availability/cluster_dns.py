@@ -78,7 +78,7 @@ def find(cluster: Cluster) -> NameServer:
 
 def judge_places(cluster: Cluster, judge: Judge) -> None:
     """The cluster DNS has two ready pods, on two nodes, and in two zones where the cluster has them."""
-    server, nodes = find(cluster), cluster.resource("v1", "Node").list()
+    server, nodes = find(cluster), cluster.snapshot.current("v1", "Node")
     zones = {n["metadata"]["name"]: (n["metadata"].get("labels") or {}).get(ZONE, "") for n in nodes}
     on = sorted({p["spec"]["nodeName"] for p in server.ready})
     placement = f"{len(server.ready)} ready pods on {', '.join(on) or 'no node'}"

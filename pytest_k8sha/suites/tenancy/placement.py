@@ -55,7 +55,7 @@ class PlacementAttempt:
 def reserved_nodes(cluster: Cluster) -> list[Node]:
     """The ready nodes with a taint that keeps ordinary pods away."""
     nodes = []
-    for node in cluster.resource("v1", "Node").list():
+    for node in cluster.snapshot.current("v1", "Node"):
         taints = tuple(
             t for t in node["spec"].get("taints") or [] if t["effect"] in HARD and not t["key"].startswith(CONDITIONS)
         )

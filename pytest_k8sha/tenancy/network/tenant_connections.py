@@ -169,7 +169,7 @@ def _address(cluster: Cluster, pods: Iterable[Mapping[str, Any]]) -> str:
     for pod in pods:
         if not pod["spec"].get("hostNetwork") and (ip := (pod.get("status") or {}).get("podIP")):
             return str(ip)
-    for node in cluster.resource("v1", "Node").list():
+    for node in cluster.snapshot.current("v1", "Node"):
         if cidr := node["spec"].get("podCIDR"):
             return str(next(ip_network(cidr).hosts()))
     return OUTSIDE
