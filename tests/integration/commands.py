@@ -80,13 +80,13 @@ class Home:
     def log(self) -> Path:
         return self.base / "log"
 
-    def kept(self, name: str) -> Cluster:
-        """A kept cluster, to be looked at."""
+    def kept(self, name: str, ceiling: Impact = Impact.OBSERVE) -> Cluster:
+        """A kept cluster, to be looked at unless ``ceiling`` allows more."""
         state = ClusterState.load(self.state / "fleets" / name)
         run = Run(id="look", owner="look", expires=0)
         private = self.base / "private"
         private.mkdir(mode=0o700, exist_ok=True)
-        return Cluster(state, LocalProvider(), run=run, private=private, ceiling=Impact.OBSERVE)
+        return Cluster(state, LocalProvider(), run=run, private=private, ceiling=ceiling)
 
     def settled(self, name: str) -> Cluster:
         """As `kept`, once the cluster has what it makes by itself some moments after its start: whoever compares what

@@ -12,15 +12,22 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha._wait import eventually
+from pytest_k8sha.backup.etcd import snapshot
 from pytest_k8sha.continuity import drill_record
 from pytest_k8sha.continuity.drill_record import DrillResult
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.failover import plan
+from pytest_k8sha.failover.example.environment import ExampleEnvironment
+from pytest_k8sha.model import Impact, Verdict
 from pytest_k8sha.settings import bundled
 from tests.drill_files import drill_file
 from tests.integration.commands import PATIENCE, Home
 
 CLUSTERS = {"east": "east=local,nodes=6,zones=3,toleration=2", "west": "west=local,toleration=2"}
 """As the bundled drills order them."""
+
+needs_haproxy = pytest.mark.skipif(
+    not shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin"), reason="HAProxy is not installed"
+)
 
 
 @pytest.fixture(scope="module")
@@ -153,10 +160,56 @@ def test_namespace_restore(home: Home, tmp_path: Path) -> None:
     assert home.kept("west").resource("v1", "Namespace").find("drill-shop") is None
 
 
+def test_restore_from_files(home: Home, tmp_path: Path) -> None:
+    """Backups that were made before the drill are restored; a snapshot of another cluster is refused."""
+    keep(home, "east", "west")
+    west = home.kept("west", Impact.DISRUPT)
+    namespace = west.create_namespace("files")
+    settings = west.resource("v1", "ConfigMap")
+    settings.create({"metadata": {"name": "settings"}, "data": {"colour": "green"}}, namespace)
+    assert home.run("backup", "manifests", "west", "--out", tmp_path / "backup").code == 0
+    snapshot.take(west.storage, tmp_path / "west.db")
+    clusters = "{east: {nodes: 6, zones: 3, toleration: 2}, west: {toleration: 2}}"
+
+    def restore(name: str, cluster: str, source: str, verdict: Verdict) -> str:
+        step = f"{{name: restore, cluster: {cluster}, {source}}}"
+        path = drill_file(tmp_path, f"clusters: {clusters}\nimpact: disrupt\nsteps: [{step}]", name)
+        return run(home, path, tmp_path / name, verdict).steps["1"].summary
+
+    manifests, etcd = f"namespace: {namespace}, restore: {{manifests: backup}}", "restore: {etcd: west.db}"
+    assert "2 of 2 objects are restored" in restore("manifests", "east", manifests, Verdict.PASSED)
+    assert "of another cluster" in restore("foreign", "east", etcd, Verdict.INCONCLUSIVE)
+    settings.delete("settings", namespace)
+    restore("etcd", "west", etcd, Verdict.PASSED)
+    assert settings.get("settings", namespace)["data"] == {"colour": "green"}
+    west.delete_namespace(namespace, wait=False)
+
+
+@needs_haproxy
+def test_a_failover_plan_of_the_team(home: Home, tmp_path: Path) -> None:
+    """The service runs outside of the drill, which knows only its plan and the URL of its ledger."""
+    keep(home, "east", "west")
+    clusters = {name: home.kept(name, Impact.DISRUPT) for name in CLUSTERS}
+    with ExampleEnvironment(clusters, tmp_path / "service") as service:
+        body = f"""
+        clusters: {{east: {{nodes: 6, zones: 3, toleration: 2}}, west: {{toleration: 2}}}}
+        impact: disrupt
+        objectives: {{rto: 2m, rpo: 0s, stable: 2s}}
+        failover: service/failover.yaml
+        ledger: {{url: "{plan.load(service.plan).service.url}"}}
+        steps:
+        - {{name: Cut east off, cluster: east, experiment: {{lose: path}}}}
+        - {{name: Move back, switch: east}}
+        """
+        result = run(home, drill_file(tmp_path, body), tmp_path)
+    assert result.steps["2"].summary == "east serves"
+    assert result.objectives["rto"].lo
+    assert result.objectives["rpo"].hi == 0
+
+
+@needs_haproxy
 def test_cluster_failover(home: Home, tmp_path: Path) -> None:
     """Writes move to the other cluster and back, and none is lost."""
-    if not shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin"):
-        pytest.skip("not run, since HAProxy is not installed")
     keep(home, "east", "west")
     result = run(home, "cluster-failover", tmp_path)
     assert result.objectives["rto"].lo
