@@ -77,15 +77,13 @@ def unproved(board: Board) -> None:
 
 def in_turn(board: Board, seconds: float) -> None:
     """Runs the lanes whose code has changed, then those that passed longest ago, until ``seconds`` are over."""
-    base, differences = memory.landed(ROOT), dict[str, list[str] | None]()
+    base = memory.landed(ROOT)
 
     def is_changed(lane: Lane) -> bool:
         last = board.last(lane)
         # What was tested then may never have been committed.
         for since in ([last.tree] if last else []) + [base]:
-            if since not in differences:
-                differences[since] = memory.changed(ROOT, since, board.tree)
-            files = differences[since]
+            files = board.changed_since(since)
             if files is not None:
                 return any(file.startswith(lane.paths) for file in files)
         return True

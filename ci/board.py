@@ -34,6 +34,7 @@ class Board:
         self.clock = _clock.Deadline(seconds)
         self._patience = 1.0 if seconds < inf else 3.0
         self.tree = memory.tree(ROOT)
+        self._changes: dict[str, list[str] | None] = {self.tree: []}
         self._running: list[Course] = []
         self.done: dict[str, Course] = {}
 
@@ -48,8 +49,15 @@ class Board:
         return self._memory.last(lane.name, self._words(lane))
 
     def has_passed(self, lane: Lane) -> bool:
-        """Whether the lane is good on these very files."""
-        return self._memory.has_passed(lane.name, self.tree, self._words(lane))
+        """Whether the lane was good on files that differ from these in none that it depends on."""
+        changes = map(self.changed_since, self._memory.trees(lane.name, self._words(lane)))
+        return any(files is not None and not any(map(lane.depends_on, files)) for files in changes)
+
+    def changed_since(self, version: str) -> list[str] | None:
+        """The files that differ from a commit or tree; None where this clone does not have it."""
+        if version not in self._changes:
+            self._changes[version] = memory.changed(ROOT, version, self.tree)
+        return self._changes[version]
 
     def has_run(self, lane: Lane) -> bool:
         """Whether this call ran it: not where the machine lacks what its tests need, so that all were skipped."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import tomllib
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -41,6 +43,15 @@ class Lane:
     def paths(self) -> tuple[str, ...]:
         return (*self.tests, *self.code)
 
+    def depends_on(self, file: str) -> bool:
+        """Whether a change of this file may change the lane's result. Only two kinds are known not to, outside of the
+        quick lanes: pages of the manual, and other lanes' files of tests that no module imports."""
+        if self.group == QUICK or file.startswith(self.paths):
+            return True
+        is_page = file.endswith(".md") and (file.startswith("docs/") or "/" not in file)
+        is_test = re.fullmatch(r"tests/\w+/test_\w+\.py", file) and Path(file).stem not in _imported_tests()
+        return not (is_page or is_test)
+
     @property
     def clusters(self) -> bool:
         """Whether its tests run on real clusters, for which something must be there first."""
@@ -58,6 +69,12 @@ class Lane:
             return [*self.command]
         watched = ["-p", "ci.watch", f"--watch-log={log}"]
         return [*self.command, "-q", "-ra", *watched, *(only or (*self.tests, *self.words))]
+
+
+@cache
+def _imported_tests() -> set[str]:
+    sources = (path.read_text() for path in (ROOT / "tests").rglob("*.py"))
+    return {name for text in sources for name in re.findall(r"\btests\.\w+(?:\.| import .*)(test_\w+)", text)}
 
 
 def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:

@@ -44,8 +44,9 @@ class Memory:
         """The newest run of a lane; one of a part of it, by other words, does not count."""
         return next((run for run in reversed(self.runs) if (run.lane, run.words) == (lane, words)), None)
 
-    def has_passed(self, lane: str, tree: str, words: str) -> bool:
-        return any((run.lane, run.tree, run.words) == (lane, tree, words) for run in self.runs)
+    def trees(self, lane: str, words: str) -> list[str]:
+        """Those on which a lane passed, the newest first."""
+        return [run.tree for run in reversed(self.runs) if (run.lane, run.words) == (lane, words)]
 
 
 def _git(folder: Path, *words: str, **env: str) -> str:

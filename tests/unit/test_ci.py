@@ -71,6 +71,25 @@ def test_lanes_go_by_name_and_group() -> None:
         lanes.chosen(known, ["unti"])
 
 
+def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
+    """`ci/test --all` runs a lane again after any change that its tests could notice."""
+    known = lanes.load()
+    noticed = ["pytest_k8sha/model.py", "tests/conftest.py", "tests/integration/commands.py", "docs/systems/eks.yaml"]
+    noticed += ["tests/integration/test_production.py", "tests/integration/test_guard_audit.py"]
+    unnoticed = ["README.md", "docs/drills.md", "tests/kind/test_serving.py"]
+    assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
+    assert all(map(known["unit"].depends_on, unnoticed))
+
+
+def test_a_lane_names_the_pages_that_its_tests_read() -> None:
+    """Else a change of such a page would not run the lane again."""
+    pages = {path.name: str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]}
+    for lane in lanes.load().values():
+        files = [ROOT / test for test in lane.tests if test.endswith(".py")]
+        read = {page for name, page in pages.items() if any(f'{name}"' in file.read_text() for file in files)}
+        assert all(map(lane.depends_on, read)), lane.name
+
+
 def test_the_environment_narrows_lanes() -> None:
     """MUTANTS counts beside a lane's own words, and what is to be left out only in the lane that has it."""
     matrix = Lane("m", "", "mutants", 1, tests=("tests/mutants/test_matrix.py",), words=("-k", "[tenancy"))
