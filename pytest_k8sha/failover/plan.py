@@ -115,7 +115,7 @@ class Member(Part):
         default=None, description="gate: ?held=no gives the right to write back at once, ?held=yes asks for it"
     )
     workload: Loss | None = Field(default=None, description="the service in this cluster")
-    path: Loss | None = Field(default=None, description="the network between this cluster and everybody else")
+    path: Loss | None = Field(default=None, description="the network between this cluster and all its peers")
     answers: Loss | None = Field(default=None, description="the way back alone: the cluster hears, and is not heard")
 
 
@@ -181,7 +181,7 @@ class Gate(Part):
     timeout: Seconds = Field(default=10.0, gt=0, description="a health check that takes longer has failed")
     failures: int = Field(default=3, ge=1, description="failed checks in a row after which a member is lost")
     cooldown: Seconds = Field(default=300.0, description="time after a failover in which none follows by itself")
-    failovers: int = Field(default=3, ge=0, description="failovers by itself until somebody gives an order")
+    failovers: int = Field(default=3, ge=0, description="failovers by itself until an operator gives an order")
     failback_after: Seconds = Field(
         default=3600.0, alias="failbackAfter", description="how long the first member must be well before a failback"
     )
@@ -195,7 +195,7 @@ class Expected(Part):
 
     labels: dict[str, str] = Field(default_factory=dict, description="labels that it has beside its name")
     receiver: str = Field(default="", description="the receiver of Alertmanager that it must go to")
-    fires: Seconds = Field(default=300.0, gt=0, description="how long after the loss somebody must have been told")
+    fires: Seconds = Field(default=300.0, gt=0, description="how long after the loss a receiver must be notified")
     ends: Seconds = Field(default=600.0, gt=0, description="how long after the return it may go on")
 
 

@@ -95,7 +95,7 @@ def test_no_ping_pong() -> None:
         assert "no other one follows so soon" in arbiter.due(now + 99)[1] or arbiter.memory.failovers == 2
         now += 101
     lose(arbiter, "east", now)
-    assert arbiter.due(now) == ("", "east is lost: silent; after 2 failovers somebody has to give an order")
+    assert arbiter.due(now) == ("", "east is lost: silent; after 2 failovers an operator has to give an order")
     arbiter.open("west", now, ordered=True)
     assert arbiter.calm(now)
 

@@ -18,7 +18,7 @@ from pytest_k8sha.model import Verdict
 from pytest_k8sha.safety.journal import Journal
 from pytest_k8sha.suites.failover import service_failover
 from tests.plain_shop import Shop, plain_shop
-from tests.unit.test_failover_course import Losing, Square, left
+from tests.unit.test_failover_scenarios import Losing, Square, left
 
 
 @pytest.fixture

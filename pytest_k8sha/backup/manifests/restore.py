@@ -73,7 +73,7 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
         left = "; ".join(f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3])
         raise UsageError(
             f"the backup {backup.path.name} holds nothing that a restore brings back ({left})",
-            remedy="back up what somebody made, with `k8sha backup manifests`",
+            remedy="back up the objects that users made, with `k8sha backup manifests`",
         )
     if not overwrite:
         current, _ = inventory(cluster)

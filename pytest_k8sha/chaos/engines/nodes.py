@@ -81,7 +81,7 @@ class NodesEngine:
         }
         fitting = [n for n in nodes if is_ready(n) and _fits(n, selection)]
         targets = tuple(Target("Node", n["metadata"]["name"], uid=n["metadata"]["uid"]) for n in fitting)
-        return Candidates(targets, len(nodes), "nodes", "" if targets else _nobody(selection, nodes))
+        return Candidates(targets, len(nodes), "nodes", "" if targets else _why_no_target(selection, nodes))
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         if order.spec.action == "cordon":
@@ -224,7 +224,7 @@ def _fits(node: Object, selection: Nodes) -> bool:
     return selects(selection.selector.as_labels(), labels)
 
 
-def _nobody(selection: Nodes, nodes: list[Object]) -> str:
+def _why_no_target(selection: Nodes, nodes: list[Object]) -> str:
     """Why a selection fits none of the nodes."""
     zones = {(node["metadata"].get("labels") or {}).get(ZONE, "") for node in nodes} - {""}
     if selection.zone and selection.zone not in zones:

@@ -57,7 +57,7 @@ class PodsEngine:
         population = sum(preflight.owner_of(p) in owners and preflight.runs(p) for p in pods)
         self._pods = {p["metadata"]["uid"]: p for p in fitting}
         targets = tuple(map(preflight.pod_target, fitting))
-        return Candidates(targets, population, "pods of their workloads", "" if fitting else self._nobody(selection))
+        return Candidates(targets, population, "pods of their workloads", "" if fitting else self._why_no_target(selection))
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         selection = _wanted(order)
@@ -156,7 +156,7 @@ class PodsEngine:
         selection = _wanted(plan.order)
         plan.undo_each(lambda target: self._cluster.faults.thaw_container(*self._container(target, selection)))
 
-    def _nobody(self, selection: Pods) -> str:
+    def _why_no_target(self, selection: Pods) -> str:
         spaces = [n["metadata"]["name"] for n in self._cluster.resource("v1", "Namespace").list()]
         workloads = [
             Workload(manifest)

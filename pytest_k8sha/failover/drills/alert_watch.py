@@ -184,7 +184,7 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
             if fired and not notified.bounded:
                 _untold(judge, name, fired, alarm.hushed(name, fired))
                 continue
-            within(judge, f"{name}, from the loss until somebody is told", notified, expected.fires, _FIRES)
+            within(judge, f"{name}, from the loss until a receiver is notified", notified, expected.fires, _FIRES)
             still = alarm.before(restored)
             if notified.bounded and still and not still.alerts[name]:
                 judge.bad(name, seen="it ended while the cluster was still lost", remedy=_GOES_ON)

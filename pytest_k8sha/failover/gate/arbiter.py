@@ -152,7 +152,7 @@ class Arbiter:
             return "", ""
         lost = f"{active} is lost: {self.health[active].problem}" if active else "no member serves"
         if active and self.memory.failovers >= self.rules.failovers:
-            return "", f"{lost}; after {self.memory.failovers} failovers somebody has to give an order"
+            return "", f"{lost}; after {self.memory.failovers} failovers an operator has to give an order"
         if now < self._moved + self.rules.cooldown:
             cooldown = self.rules.cooldown
             return "", f"{lost}; the last failover was less than {cooldown:g} s ago, and no other one follows so soon"

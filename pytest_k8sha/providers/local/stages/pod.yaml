@@ -1,6 +1,6 @@
 # How simulated pods live: ready at once (or after k8sha.dev/ready-after, or never with k8sha.dev/ready: "false", or
-# waiting for images that nobody has with k8sha.dev/pull: fails; as often restarted as k8sha.dev/restarts says), those of a Job complete, deleted ones go. Finalizers
-# are not touched: whoever set them takes them away.
+# waiting for missing images with k8sha.dev/pull: fails; as often restarted as k8sha.dev/restarts says), those of a Job complete, deleted ones go. Finalizers
+# are not touched: the controller that set them removes them.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata:
