@@ -88,8 +88,8 @@ def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
     unknown = [word for word in words if word not in {*lanes, *groups}]
     if unknown:
         raise LookupError(f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}")
-    found = [lane for lane in lanes.values() if {lane.name, lane.group} & set(words)]
-    return sorted(found, key=lambda lane: -lane.seconds)
+    selected = [lane for lane in lanes.values() if {lane.name, lane.group} & set(words)]
+    return sorted(selected, key=lambda lane: -lane.seconds)
 
 
 def narrowed(lane: Lane, keyword: str, left: Sequence[str]) -> Lane:

@@ -93,10 +93,10 @@ class Watch:
         if report.failed:
             self._write(report.nodeid, "collect", report.outcome, 0.0, [])
 
-    def _write(self, *told: object) -> None:
+    def _write(self, *fields: object) -> None:
         if self._log is not None:
             with self._log.open("a") as file:
-                file.write(json.dumps(told) + "\n")
+                file.write(json.dumps(fields) + "\n")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

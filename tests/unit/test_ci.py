@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from ci import lanes, memory
-from ci.board import Board
-from ci.course import Course
+from ci import history, lanes
+from ci.lane_run import LaneRun
 from ci.lanes import Lane
+from ci.scheduler import Scheduler
 from pytest_k8sha import _clock, _process
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.checks.catalogue import Catalogue
@@ -118,13 +118,13 @@ def test_a_version_is_all_of_its_files(tmp_path: Path) -> None:
     first = _commit(tmp_path, "first", 1_700_000_000)
     _commit(tmp_path, "second", 1_700_050_000)
     _commit(tmp_path, "third", 1_700_050_010)
-    assert memory.landed(tmp_path) == first
-    clean = memory.tree(tmp_path)
-    assert memory.changed(tmp_path, first, clean) == ["file"]
-    assert memory.changed(tmp_path, "HEAD", clean) == []
+    assert history.landed(tmp_path) == first
+    clean = history.tree(tmp_path)
+    assert history.changed(tmp_path, first, clean) == ["file"]
+    assert history.changed(tmp_path, "HEAD", clean) == []
     (tmp_path / "new").touch()
-    assert memory.changed(tmp_path, clean, memory.tree(tmp_path)) == ["new"]
-    assert memory.changed(tmp_path, "0" * 40, clean) is None
+    assert history.changed(tmp_path, clean, history.tree(tmp_path)) == ["new"]
+    assert history.changed(tmp_path, "0" * 40, clean) is None
     assert _process.run(["git", "status", "--short"], timeout=30, cwd=tmp_path).stdout == "?? new\n"
 
 
@@ -155,46 +155,46 @@ def test_that_hangs():
 @pytest.fixture
 def lane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lane:
     """As if ``tmp_path`` were the checkout."""
-    monkeypatch.setattr("ci.course.ROOT", tmp_path)
+    monkeypatch.setattr("ci.lane_run.ROOT", tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     (tmp_path / "test_some.py").write_text(TESTS)
     return Lane("some", "", "integration", 1, tests=("test_some.py",), after="first")
 
 
-def _board(lane: Lane, folder: Path) -> Board:
+def _scheduler(lane: Lane, folder: Path) -> Scheduler:
     first = Lane("first", "", "machine", 1, command=(sys.executable, "-c", "print('made')"))
-    return Board({"first": first, "some": lane}, memory.Memory(folder / "runs"), folder / "lanes", 120)
+    return Scheduler({"first": first, "some": lane}, history.History(folder / "runs"), folder / "lanes", 120)
 
 
 def test_a_test_that_fails_once_is_tried_again(lane: Lane, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """It passes alone: the run is good, says so at its end, and need not be made again for the same files."""
-    board = _board(lane, tmp_path)
-    board.run([lane])
-    assert board.done["some"].failed == ["test_some.py::test_that_fails_once"]
-    assert not board.has_passed(lane)
-    board.try_again()
-    assert board.close()
+    scheduler = _scheduler(lane, tmp_path)
+    scheduler.run([lane])
+    assert scheduler.done["some"].failed == ["test_some.py::test_that_fails_once"]
+    assert not scheduler.has_passed(lane)
+    scheduler.try_again()
+    assert scheduler.close()
     *_, told, _, last = capsys.readouterr().out.splitlines()
     assert told == "second try: test_some.py::test_that_fails_once"
     assert last == "3 passed, 0 failed, 0 skipped"
-    assert _board(lane, tmp_path).has_passed(lane)
+    assert _scheduler(lane, tmp_path).has_passed(lane)
 
 
 def test_what_no_lane_has_time_for_is_not_made(lane: Lane, tmp_path: Path) -> None:
     """Neither the lane runs, nor what only it needs."""
-    board = _board(lane, tmp_path)
-    board.run([lane], lambda other: other is not lane)
-    assert board.done == {}
+    scheduler = _scheduler(lane, tmp_path)
+    scheduler.run([lane], lambda other: other is not lane)
+    assert scheduler.done == {}
 
 
 def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
     """By its deadline, and it is told which test did not come to its end."""
     (tmp_path / "once").touch()
     (tmp_path / "hangs").touch()
-    course = Course(lane, tmp_path / "course", limit=300)
-    eventually(lambda: course.tests[2:], what="the last test has begun", timeout=120)
-    assert not course.over()
-    course._clock = _clock.Deadline(0.5)
-    eventually(course.over, what="it has ended", timeout=120)
-    assert course.problem == "it was ended after 0 s, in test_some.py::test_that_hangs"
-    assert not course.good
+    run = LaneRun(lane, tmp_path / "run", limit=300)
+    eventually(lambda: run.tests[2:], what="the last test has begun", timeout=120)
+    assert not run.over()
+    run._clock = _clock.Deadline(0.5)
+    eventually(run.over, what="it has ended", timeout=120)
+    assert run.problem == "it was ended after 0 s, in test_some.py::test_that_hangs"
+    assert not run.good

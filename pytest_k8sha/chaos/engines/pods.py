@@ -57,7 +57,9 @@ class PodsEngine:
         population = sum(preflight.owner_of(p) in owners and preflight.runs(p) for p in pods)
         self._pods = {p["metadata"]["uid"]: p for p in fitting}
         targets = tuple(map(preflight.pod_target, fitting))
-        return Candidates(targets, population, "pods of their workloads", "" if fitting else self._why_no_target(selection))
+        return Candidates(
+            targets, population, "pods of their workloads", "" if fitting else self._why_no_target(selection)
+        )
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         selection = _wanted(order)

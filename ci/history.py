@@ -26,7 +26,7 @@ class Run:
     when: str
 
 
-class Memory:
+class History:
     """A file of runs outside of the checkout, one line of JSON each."""
 
     def __init__(self, file: Path) -> None:
@@ -68,7 +68,7 @@ def tree(folder: Path) -> str:
 
 def changed(folder: Path, since: str, now: str) -> list[str] | None:
     """The files that differ between two versions, each a commit or a tree; None where this clone does not know both."""
-    versions = [_git(folder, "rev-parse", "--verify", "--quiet", f"{one}^{{tree}}") for one in (since, now)]
+    versions = [_git(folder, "rev-parse", "--verify", "--quiet", f"{version}^{{tree}}") for version in (since, now)]
     return _git(folder, "diff", "--name-only", *versions).splitlines() if all(versions) else None
 
 

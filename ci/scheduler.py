@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from ci import memory
-from ci.course import Course, counts, end
+from ci import history
+from ci.lane_run import LaneRun, counts, end
 from ci.lanes import ROOT, Lane
 from pytest_k8sha import _clock
 
@@ -26,17 +26,17 @@ TRIES = 3
 SLOWEST = 30
 
 
-class Board:
+class Scheduler:
     """The lanes of one call. None outlives its ``seconds``."""
 
-    def __init__(self, lanes: dict[str, Lane], remembered: memory.Memory, folder: Path, seconds: float = inf) -> None:
-        self.lanes, self._memory, self._folder = lanes, remembered, folder
+    def __init__(self, lanes: dict[str, Lane], passed: history.History, folder: Path, seconds: float = inf) -> None:
+        self.lanes, self._history, self._folder = lanes, passed, folder
         self.clock = _clock.Deadline(seconds)
         self._patience = 1.0 if seconds < inf else 3.0
-        self.tree = memory.tree(ROOT)
+        self.tree = history.tree(ROOT)
         self._changes: dict[str, list[str] | None] = {self.tree: []}
-        self._running: list[Course] = []
-        self.done: dict[str, Course] = {}
+        self._running: list[LaneRun] = []
+        self.done: dict[str, LaneRun] = {}
 
     def known(self, lane: Lane) -> float:
         """Seconds that a lane takes, with what must be there before it."""
@@ -44,19 +44,19 @@ class Board:
         before = self.known(self.lanes[lane.after]) if lane.after and lane.after not in self.done else 0.0
         return before + (last.seconds if last else lane.seconds)
 
-    def last(self, lane: Lane) -> memory.Run | None:
+    def last(self, lane: Lane) -> history.Run | None:
         """When it passed last, on whichever files."""
-        return self._memory.last(lane.name, self._words(lane))
+        return self._history.last(lane.name, self._words(lane))
 
     def has_passed(self, lane: Lane) -> bool:
         """Whether the lane was good on files that differ from these in none that it depends on."""
-        changes = map(self.changed_since, self._memory.trees(lane.name, self._words(lane)))
+        changes = map(self.changed_since, self._history.trees(lane.name, self._words(lane)))
         return any(files is not None and not any(map(lane.depends_on, files)) for files in changes)
 
     def changed_since(self, version: str) -> list[str] | None:
         """The files that differ from a commit or tree; None where this clone does not have it."""
         if version not in self._changes:
-            self._changes[version] = memory.changed(ROOT, version, self.tree)
+            self._changes[version] = history.changed(ROOT, version, self.tree)
         return self._changes[version]
 
     def has_run(self, lane: Lane) -> bool:
@@ -71,20 +71,20 @@ class Board:
         before it as well, unless another needs that."""
         waiting = list(lanes)
         needed = {lane.after: self.lanes[lane.after] for lane in waiting if lane.after}
-        waiting = [one for one in needed.values() if one not in waiting and one.name not in self.done] + waiting
+        waiting = [other for other in needed.values() if other not in waiting and other.name not in self.done] + waiting
         try:
             while waiting or self._running:
-                for lane in [one for one in waiting if not one.after or one.after in self.done]:
-                    if min(lane.places, PLACES) <= PLACES - sum(course.lane.places for course in self._running):
+                for lane in [other for other in waiting if not other.after or other.after in self.done]:
+                    if min(lane.places, PLACES) <= PLACES - sum(run.lane.places for run in self._running):
                         waiting.remove(lane)
-                        after = [one for one in waiting if one.after == lane.name]
+                        after = [other for other in waiting if other.after == lane.name]
                         if any(map(fits, after or [lane])):
                             self._begin(lane)
                         else:
-                            waiting = [one for one in waiting if one not in after]
-                for course in [course for course in self._running if course.over()]:
-                    self._running.remove(course)
-                    self._ended(course)
+                            waiting = [other for other in waiting if other not in after]
+                for run in [run for run in self._running if run.over()]:
+                    self._running.remove(run)
+                    self._ended(run)
                 _clock.pause(0.1)
         finally:
             end(self._running)
@@ -94,55 +94,53 @@ class Board:
 
     def _begin(self, lane: Lane) -> None:
         limit = self._limit(self.known(lane))
-        self._running.append(Course(lane, self._folder / lane.name, limit))
+        self._running.append(LaneRun(lane, self._folder / lane.name, limit))
         self._say(f"{lane.name} begins: {lane.about}")
 
-    def _ended(self, course: Course) -> None:
-        self.done[course.lane.name] = course
-        came = counts(course.tests) if course.lane.tests else "good"
-        click.echo(f"\n== {course.lane.name}\n{course.output}")
-        self._say(f"{course.lane.name}: {course.problem or came}, after {course.seconds:.0f} s\n")
-        self._remember(course)
+    def _ended(self, run: LaneRun) -> None:
+        self.done[run.lane.name] = run
+        outcome = counts(run.tests) if run.lane.tests else "good"
+        click.echo(f"\n== {run.lane.name}\n{run.output}")
+        self._say(f"{run.lane.name}: {run.problem or outcome}, after {run.seconds:.0f} s\n")
+        self._remember(run)
 
-    def _remember(self, course: Course) -> None:
-        if course.proved:
+    def _remember(self, run: LaneRun) -> None:
+        if run.proved:
             now = _clock.wall().isoformat(timespec="seconds")
-            lane, seconds = course.lane, round(course.seconds)
-            self._memory.add(memory.Run(lane.name, self.tree, self._words(lane), seconds, now))
+            lane, seconds = run.lane, round(run.seconds)
+            self._history.add(history.Run(lane.name, self.tree, self._words(lane), seconds, now))
 
     def _say(self, text: str) -> None:
         click.echo(f"{self.clock.spent / 60:5.1f} min  {text}")
 
     def try_again(self) -> None:
         """Tests on real clusters that failed are run once more, with nothing beside them, unless they are too many."""
-        courses = [one for one in self.done.values() if one.failed and not one.problem and one.lane.clusters]
-        if sum(len(course.failed) for course in courses) > TRIES:
+        runs = [other for other in self.done.values() if other.failed and not other.problem and other.lane.clusters]
+        if sum(len(run.failed) for run in runs) > TRIES:
             return
-        for number, course in enumerate(courses):
-            self._say(f"second try: {', '.join(course.failed)}")
-            again = Course(
-                course.lane, self._folder / f"again-{number}", self._limit(course.seconds / LONGER), course.failed
-            )
+        for number, run in enumerate(runs):
+            self._say(f"second try: {', '.join(run.failed)}")
+            again = LaneRun(run.lane, self._folder / f"again-{number}", self._limit(run.seconds / LONGER), run.failed)
             while not again.over():
                 _clock.pause(0.1)
             click.echo(again.output)
             if again.proved:
-                course.second = course.failed
-                self._remember(course)
+                run.second = run.failed
+                self._remember(run)
 
     def close(self) -> bool:
         """Tells what was slow, what failed, what passed only alone, and the sum. Returns whether all is good."""
-        tests = [test for course in self.done.values() for test in course.tests]
+        tests = [test for run in self.done.values() for test in run.tests]
         slow = sorted((test for test in tests if test.seconds >= 1), key=lambda test: -test.seconds)[:SLOWEST]
         if slow:
             click.echo("\nThe slowest tests, and what each waited for longest:")
         for test in slow:
             click.echo(f"{test.seconds:6.0f} s  {test.name}  ({test.waited or 'it worked'})")
-        bad = [course for course in self.done.values() if not course.good]
-        for course in bad:
-            click.echo(f"FAILED: {course.lane.name}: {course.problem or ', '.join(course.failed)}")
-        for course in self.done.values():
-            for name in course.second:
+        bad = [run for run in self.done.values() if not run.good]
+        for run in bad:
+            click.echo(f"FAILED: {run.lane.name}: {run.problem or ', '.join(run.failed)}")
+        for run in self.done.values():
+            for name in run.second:
                 click.echo(f"second try: {name}")
         click.echo(f"{len(self.done)} lanes, after {self.clock.spent / 60:.1f} minutes")
         if tests:

@@ -45,14 +45,16 @@ class Test:
 
 def counts(tests: Iterable[Test]) -> str:
     """In the words of pytest's own last line. A test that did not come to its end has failed."""
-    found = Counter(test.outcome for test in tests)
-    return f"{found['passed']} passed, {found['failed'] + found['running']} failed, {found['skipped']} skipped"
+    outcomes = Counter(test.outcome for test in tests)
+    return (
+        f"{outcomes['passed']} passed, {outcomes['failed'] + outcomes['running']} failed, {outcomes['skipped']} skipped"
+    )
 
 
-def end(courses: Sequence[Course]) -> None:
+def end(runs: Sequence[LaneRun]) -> None:
     """A Ctrl-C for all that they have started, and SIGKILL for what that does not end."""
     for number, grace in ((signal.SIGINT, GRACE), (signal.SIGKILL, 5.0)):
-        running = [course.program for course in courses if course.program.code is None]
+        running = [run.program for run in runs if run.program.code is None]
         for program in running:
             with suppress(ProcessLookupError):
                 os.killpg(program.pid, number)
@@ -61,7 +63,7 @@ def end(courses: Sequence[Course]) -> None:
             program.wait(clock.left)
 
 
-class Course:
+class LaneRun:
     """Begins at once. ``limit`` is in seconds, ``only`` are tests that are run alone."""
 
     def __init__(self, lane: Lane, folder: Path, limit: float, only: Sequence[str] = ()) -> None:
@@ -97,14 +99,14 @@ class Course:
 
     @property
     def tests(self) -> list[Test]:
-        file, found = self._folder / "tests.jsonl", dict[str, Test]()
+        file, tests_by_name = self._folder / "tests.jsonl", dict[str, Test]()
         # The last line of one that was killed may have no end.
         for line in file.read_text().rpartition("\n")[0].splitlines() if file.exists() else []:
             name, *part = json.loads(line)
-            found.setdefault(name, Test(name)).add(*part)
+            tests_by_name.setdefault(name, Test(name)).add(*part)
         for name in self.second:
-            found[name].outcome = "passed"
-        return list(found.values())
+            tests_by_name[name].outcome = "passed"
+        return list(tests_by_name.values())
 
     @property
     def failed(self) -> list[str]:
