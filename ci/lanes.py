@@ -44,13 +44,13 @@ class Lane:
         return (*self.tests, *self.code)
 
     def depends_on(self, file: str) -> bool:
-        """Whether a change of this file may change the lane's result. Only two kinds are known not to, outside of the
-        quick lanes: pages of the manual, and other lanes' files of tests that no module imports."""
+        """Whether a change of this file may change the lane's result. Outside of the quick lanes, pages of the manual,
+        benchmarks, the list of lanes and modules of tests that the lane does not use are known not to."""
         if self.group == QUICK or file.startswith(self.paths):
             return True
-        is_page = file.endswith(".md") and (file.startswith("docs/") or "/" not in file)
-        is_test = re.fullmatch(r"tests/\w+/test_\w+\.py", file) and Path(file).stem not in _imported_tests()
-        return not (is_page or is_test)
+        if file in _test_modules():
+            return file in _used_modules(self.tests)
+        return not re.fullmatch(r"(docs/.*|\w+)\.md|benchmarks/.*|ci/lanes\.toml|\.ci/run", file)
 
     @property
     def clusters(self) -> bool:
@@ -72,9 +72,31 @@ class Lane:
 
 
 @cache
-def _imported_tests() -> set[str]:
-    sources = (path.read_text() for path in (ROOT / "tests").rglob("*.py"))
-    return {name for text in sources for name in re.findall(r"\btests\.\w+(?:\.| import .*)(test_\w+)", text)}
+def _test_modules() -> dict[str, set[str]]:
+    """The words of each module of tests, by its path. Data, plug-ins and conftest.py are left out."""
+    paths = [
+        path
+        for folder in ("unit", "plugin", "integration", "mutants", "kind")
+        for path in ROOT.glob(f"tests/{folder}/*.py")
+    ]
+    return {str(path.relative_to(ROOT)): _words(path) for path in paths if path.name != "conftest.py"}
+
+
+def _words(path: Path) -> set[str]:
+    return set(re.findall(r"\w+", path.read_text()))
+
+
+@cache
+def _used_modules(tests: tuple[str, ...]) -> set[str]:
+    """The modules whose name occurs in these tests, in the files around them, or in another such module."""
+    files = [file for test in tests for file in (ROOT / test, *(ROOT / test).rglob("*.py")) if file.is_file()]
+    files += [conftest for file in files for folder in file.parents[:2] for conftest in folder.glob("conftest.py")]
+    words = {word for file in (*files, *ROOT.glob("tests/*.py")) for word in _words(file)}
+    used: set[str] = set()
+    while added := {module for module in _test_modules() if Path(module).stem in words} - used:
+        used |= added
+        words.update(*(_test_modules()[module] for module in added))
+    return used
 
 
 def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:

@@ -76,7 +76,7 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     known = lanes.load()
     noticed = ["pytest_k8sha/model.py", "tests/conftest.py", "tests/integration/commands.py", "docs/systems/eks.yaml"]
     noticed += ["tests/integration/test_production.py", "tests/integration/test_guard_audit.py"]
-    unnoticed = ["README.md", "docs/drills.md", "tests/kind/test_serving.py"]
+    unnoticed = ["README.md", "docs/drills.md", "tests/kind/test_serving.py", "tests/kind/serving_stage.py"]
     assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
     assert all(map(known["unit"].depends_on, unnoticed))
 
