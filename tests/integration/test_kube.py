@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -12,10 +14,12 @@ from pytest_k8sha._clock import Deadline, epoch
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.checks.denial import attribute
 from pytest_k8sha.errors import ApiError, NotEvaluated, TransportError
+from pytest_k8sha.failover.example.tcp_forwarder import TcpForwarder
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube.discovery import Discovery
 from pytest_k8sha.kube.watch import SILENCE, watch
 from pytest_k8sha.model import LABEL_RUN, Run, nonce
+from pytest_k8sha.providers.local.links import LinkDirection
 from pytest_k8sha.providers.local.provider import LocalProvider
 
 if TYPE_CHECKING:
@@ -146,6 +150,25 @@ def test_a_watch_ends_with_its_deadline(east: Cluster, space: str) -> None:
     events = list(east.resource("v1", "ConfigMap").watch(space, fields="metadata.name=none", timeout=1.2))
     assert [e.type for e in events] == ["RELISTED"]
     assert 1.0 <= deadline.spent < SILENCE
+
+
+def test_a_half_open_watch_misses_no_change(east: Cluster, space: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its connection stays open and carries nothing for good. A new one brings the change that was made meanwhile."""
+    monkeypatch.setattr("pytest_k8sha.kube.watch.SILENCE", 2.0)
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    maps, name = east.resource("v1", "ConfigMap"), nonce("half-open")
+    with TcpForwarder({"api": (port, urlsplit(east.client.server).port)}) as forwarder:
+        forwarded = east.client.at(f"https://127.0.0.1:{port}").resource("v1", "ConfigMap")
+        events = forwarded.watch(space, fields=f"metadata.name={name}", timeout=60)
+        assert next(events).type == "RELISTED"
+        maps.create(config_map(name), space)
+        assert next(events).type == "ADDED"
+        forwarder.change("api", forward=False, back=False)
+        forwarder._ways["api"] = LinkDirection(), LinkDirection()  # for new connections
+        maps.delete(name, space)
+        assert next(events).type == "DELETED"
+        events.close()
 
 
 def test_identities_have_real_credentials(east: Cluster, space: str) -> None:

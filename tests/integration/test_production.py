@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import cached_property
 from pathlib import Path
@@ -209,6 +210,22 @@ def test_a_server_that_stops_answering_ends_the_run_soon(prod: Production, sick:
     options = ["--", "-p", "tests.integration.short_timeouts"] if fault == "hang" else []
     assert prod.losses(prod.observe(prod.kubeconfig(server=sick.url), "", *options))
     assert sick.faults["hang"] < 40
+
+
+def test_a_server_that_restarts_turns_no_verdict(prod: Production) -> None:
+    """The only API server is killed amid the reviews, and started again at once."""
+    log, faults = prod.cluster.provider.logs(prod.cluster.state)["audit-0"], prod.cluster.faults
+    assert prod.reference.results  # taken before the restart
+    before, instance = log.read_text().count("(run r"), faults.instance("kube-apiserver")
+    with ThreadPoolExecutor(1) as pool:
+        run = pool.submit(prod.observe, prod.kubeconfig())
+        eventually(lambda: log.read_text().count("(run r") > before + 200, timeout=120, interval=0.2, growth=1.0)
+        faults.kill("kube-apiserver")
+        assert not run.done()
+        faults.heal()
+        prod.losses(run.result())
+    assert faults.instance("kube-apiserver") != instance
+    await_leaders(prod.cluster)
 
 
 def test_a_second_night_reports_only_what_is_new(prod: Production) -> None:
