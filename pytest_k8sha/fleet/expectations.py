@@ -15,6 +15,9 @@ def address(value: str) -> str:
         raise ValueError(f"{value!r} is no IP address") from error
 
 
+IpAddress = Annotated[str, AfterValidator(address)]
+
+
 class Visitor(BaseModel):
     """A peer that is let in from outside the tenant, such as the pods of an ingress controller."""
 
@@ -36,7 +39,7 @@ class Destination(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True, populate_by_name=True)
 
     name: str = Field(description="what it is, such as `database`")
-    address: Annotated[str, AfterValidator(address)] = Field(description="its IP address")
+    address: IpAddress = Field(description="its IP address")
     port: int = Field(ge=1, le=65535, description="its TCP port; nothing else at the address may be reached")
     stand_in: bool = Field(
         default=False,

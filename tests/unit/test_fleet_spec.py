@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.errors import FileProblems, K8shaError, UsageError
+from pytest_k8sha.fleet.expectations import Expectations
 from pytest_k8sha.fleet.spec import from_file, from_options
 from pytest_k8sha.providers.registry import Registry
 
@@ -168,3 +169,11 @@ def test_the_bundled_fleet_is_read() -> None:
     spec = from_file(bundled("fixtures", "fleets", "demo.yaml"), REGISTRY)
     assert list(spec.clusters) == ["east", "west"]
     assert [[t.name for t in order.tenants] for order in spec.clusters.values()] == [["acme", "globex"]] * 2
+
+
+def test_a_tenant_declares_a_destination() -> None:
+    """An IP address is taken, and anything else is refused with its value."""
+    database = {"name": "database", "address": "10.0.0.7", "port": 5432}
+    assert Expectations(destinations=[database]).destinations[0].address == "10.0.0.7"
+    with pytest.raises(ValueError, match="'db' is no IP address"):
+        Expectations(destinations=[database | {"address": "db"}])
