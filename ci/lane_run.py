@@ -95,7 +95,9 @@ class LaneRun:
 
     @property
     def output(self) -> str:
-        return (self._folder / "output").read_text(errors="replace").strip()
+        """What it printed; after its deadline also the failures, which pytest may not have come to print."""
+        files = [self._folder / name for name in ("output", "failures")[: 2 if self.problem else 1]]
+        return "\n".join(file.read_text(errors="replace") for file in files if file.exists()).strip()
 
     @property
     def tests(self) -> list[Test]:

@@ -45,12 +45,12 @@ class Lane:
 
     def depends_on(self, file: str) -> bool:
         """Whether a change of this file may change the lane's result. Outside of the quick lanes, pages of the manual,
-        benchmarks, the list of lanes and modules of tests that the lane does not use are known not to."""
+        benchmarks, this runner and modules of tests that the lane does not use are known not to."""
         if self.group == QUICK or file.startswith(self.paths):
             return True
         if file in _test_modules():
             return file in _used_modules(self.tests)
-        return not re.fullmatch(r"(docs/.*|\w+)\.md|benchmarks/.*|ci/lanes\.toml|\.ci/run", file)
+        return not re.fullmatch(r"(docs/.*|\w+)\.md|benchmarks/.*|ci/\w+\.(py|toml)|\.ci/run", file)
 
     @property
     def clusters(self) -> bool:

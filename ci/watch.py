@@ -88,10 +88,17 @@ class Watch:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         waited = getattr(report, "waited", [])
         self._write(report.nodeid, str(report.when), report.outcome, round(report.duration, 2), waited)
+        if report.failed:  # pytest shows failures at its end, which a lane that is ended does not reach
+            self._write_failure(f"{report.nodeid}\n{report.longreprtext}\n")
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
             self._write(report.nodeid, "collect", report.outcome, 0.0, [])
+
+    def _write_failure(self, text: str) -> None:
+        if self._log is not None:
+            with self._log.with_name("failures").open("a") as file:
+                file.write(text)
 
     def _write(self, *fields: object) -> None:
         if self._log is not None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import shutil
 import sys
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -187,9 +189,16 @@ def test_what_no_lane_has_time_for_is_not_made(lane: Lane, tmp_path: Path) -> No
     assert scheduler.done == {}
 
 
+def test_kind_and_local_clusters_take_turns(lane: Lane, tmp_path: Path) -> None:
+    """A lane begins beside lanes of its own ground, and beside those that need none."""
+    scheduler = _scheduler(lane, tmp_path)
+    scheduler._running.append(SimpleNamespace(lane=lane))
+    others = [replace(lane, after=after) for after in ("first", "", "engine")]
+    assert [*map(scheduler._has_room, others)] == [True, True, False]
+
+
 def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
     """By its deadline, and it is told which test did not come to its end."""
-    (tmp_path / "once").touch()
     (tmp_path / "hangs").touch()
     run = LaneRun(lane, tmp_path / "run", limit=300)
     eventually(lambda: run.tests[2:], what="the last test has begun", timeout=120)
@@ -198,3 +207,4 @@ def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
     eventually(run.over, what="it has ended", timeout=120)
     assert run.problem == "it was ended after 0 s, in test_some.py::test_that_hangs"
     assert not run.good
+    assert "test_some.py::test_that_fails_once\ndef test_that_fails_once" in run.output
