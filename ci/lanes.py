@@ -35,7 +35,7 @@ class Lane:
     words: tuple[str, ...] = ()
     command: tuple[str, ...] = (sys.executable, "-m", "pytest")
     code: tuple[str, ...] = ()
-    places: int = 1
+    places: float = 1
     part: bool = False
     after: str = ""
 
