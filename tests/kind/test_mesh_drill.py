@@ -15,13 +15,13 @@ from tests.kind.mesh_rig import Stage, chaos
 def test_a_killed_pod_is_an_outage_for_its_neighbours(stage: Stage, tmp_path: Path) -> None:
     """The only pod of a Service is killed: requests by the Service's name fail, and succeed again within the RTO."""
     stage.fresh()
-    kill = chaos("PodChaos", stage.space, "one", {"action": "pod-kill"}, blastRadius="100%", accept="[foreign]")
+    kill = chaos("PodChaos", stage.space, "one", {"action": "pod-kill"}, blastRadius="100%", accept="[foreign, outage]")
     (tmp_path / "kill.yaml").write_text(yaml.safe_dump(kill))
     body = f"""
     clusters: {{mesh: {{provider: local}}}}
     impact: disrupt
     objectives: {{rto: 2m, rpo: excluded}}
-    probe: {{url: "http://one.{stage.space}.svc/", inside: true}}
+    probe: {{url: "http://one.{stage.space}.svc/", inside: true, expect: NOW}}
     steps:
     - {{name: Kill the pod, experiment: kill.yaml}}
     """
