@@ -104,6 +104,19 @@ def test_bytes_arrive_as_they_were_sent() -> None:
     with_members(1, body)
 
 
+def test_bytes_that_arrive_before_a_member_is_chosen_are_kept() -> None:
+    """A TLS client speaks first, and its hello may be there before the connection is accepted."""
+
+    async def body(balancer: Balancer, stable: int, ports: list[int]) -> None:
+        client = socket.create_connection(("127.0.0.1", stable))
+        client.sendall(b"hello\n")
+        reader, writer = await asyncio.open_connection(sock=client)
+        assert await asyncio.wait_for(reader.readexactly(15), 5) == b"member-0\nhello\n"
+        writer.close()
+
+    with_members(1, body)
+
+
 def test_a_lost_member_lets_its_clients_go() -> None:
     """Connections to a member that fails its probe are reset, the others live on, and new ones go elsewhere."""
 

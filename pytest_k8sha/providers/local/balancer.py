@@ -112,12 +112,12 @@ class _Front(_Side):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        assert self.transport  # noqa: S101 - it was made in this moment
-        self.transport.pause_reading()
         self._task = asyncio.ensure_future(self._connect())
 
     async def _connect(self) -> None:
         assert self.transport  # noqa: S101 - see connection_made
+        # This runs before the first read. In connection_made itself, Python 3.11.2 would ignore the pause.
+        self.transport.pause_reading()
         loop = asyncio.get_running_loop()
         tried: set[int] = set()
         while (member := self._balancer.choose(tried)) is not None:
