@@ -21,6 +21,7 @@ from pytest_k8sha.kubectl import conditions, sources
 from pytest_k8sha.model import Impact
 from pytest_k8sha.notifications.receivers import resolve
 from pytest_k8sha.probes.objective import Clause, Objective
+from pytest_k8sha.probes.pod_target import check_askable
 from pytest_k8sha.probes.target import Target
 from pytest_k8sha.settings import bundled
 
@@ -142,7 +143,9 @@ class Validation:
         if probe := self.drill.spec.probe:
             _exactly_one(probe, "url", "api", "ready")
             if probe.url:
-                Target(probe.url)
+                target = Target(probe.url, expect=probe.expect)
+                if probe.inside:
+                    check_askable(target)
             if probe.api or probe.inside or probe.cluster or (probe.ready and not self.drill.clusters):
                 self._allow(probe.cluster, Impact.EXERCISE if probe.inside else Impact.OBSERVE)
 

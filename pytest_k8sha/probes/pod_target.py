@@ -57,6 +57,25 @@ def inside(
     )
 
 
+def check_askable(target: Target) -> None:
+    """Raises `UsageError` for a target whose answers a pod cannot judge."""
+    asks = Target.describe(target)["kind"]
+    if asks not in KINDS:
+        raise UsageError("a pod does not ask by TLS", value=target.url, allowed=[f"{kind}://…" for kind in KINDS])
+    if asks != "http" and (target.expect or target.instance):
+        raise UsageError(
+            "of a connection, and of a name's addresses, a pod sees no more than that they are there",
+            value=target.expect or target.instance,
+            remedy="leave out expect and instance",
+        )
+    if asks == "http" and not (target.expect or NONCE in target.url or target.instance.startswith("json:")):
+        raise UsageError(
+            "a pod sees no status, and would take an error page for an answer",
+            value=target.url,
+            remedy="say what a good answer holds: expect='…'",
+        )
+
+
 @dataclass(frozen=True)
 class PodTarget(Target):
     """Made by `inside`."""
@@ -73,22 +92,8 @@ class PodTarget(Target):
 
     def describe(self) -> dict[str, Any]:
         order = super().describe()
-        asks = order["kind"]
-        if asks not in KINDS:
-            raise UsageError("a pod does not ask by TLS", value=self.url, allowed=[f"{kind}://…" for kind in KINDS])
-        if asks != "http" and (self.expect or self.instance):
-            raise UsageError(
-                "of a connection, and of a name's addresses, a pod sees no more than that they are there",
-                value=self.expect or self.instance,
-                remedy="leave out expect and instance",
-            )
-        if asks == "http" and not (self.expect or NONCE in self.url or self.instance.startswith("json:")):
-            raise UsageError(
-                "a pod sees no status, and would take an error page for an answer",
-                value=self.url,
-                remedy="say what a good answer holds: expect='…'",
-            )
-        return {**order, "kind": "pod", "asks": asks, **access(self.cluster)}
+        check_askable(self)
+        return {**order, "kind": "pod", "asks": order["kind"], **access(self.cluster)}
 
     @contextmanager
     def opened(self, rate: float) -> Iterator[dict[str, Any]]:
