@@ -75,7 +75,7 @@ class Scheduler:
         try:
             while waiting or self._running:
                 for lane in [other for other in waiting if not other.after or other.after in self.done]:
-                    if self._has_room(lane):
+                    if min(lane.places, PLACES) <= PLACES - sum(run.lane.places for run in self._running):
                         waiting.remove(lane)
                         after = [other for other in waiting if other.after == lane.name]
                         if any(map(fits, after or [lane])):
@@ -88,12 +88,6 @@ class Scheduler:
                 _clock.pause(0.1)
         finally:
             end(self._running)
-
-    def _has_room(self, lane: Lane) -> bool:
-        """Lanes on kind never run beside those on local clusters: the engine's share of the processors starves them."""
-        running = [run.lane for run in self._running]
-        grounds = {other.after for other in (lane, *running) if other.after}
-        return len(grounds) <= 1 and min(lane.places, PLACES) + sum(other.places for other in running) <= PLACES
 
     def _limit(self, known: float) -> float:
         return min(self._patience * max(LONGER * known, AT_LEAST), self.clock.left)

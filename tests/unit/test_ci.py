@@ -5,9 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import sys
-from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -187,14 +185,6 @@ def test_what_no_lane_has_time_for_is_not_made(lane: Lane, tmp_path: Path) -> No
     scheduler = _scheduler(lane, tmp_path)
     scheduler.run([lane], lambda other: other is not lane)
     assert scheduler.done == {}
-
-
-def test_kind_and_local_clusters_take_turns(lane: Lane, tmp_path: Path) -> None:
-    """A lane begins beside lanes of its own ground, and beside those that need none."""
-    scheduler = _scheduler(lane, tmp_path)
-    scheduler._running.append(SimpleNamespace(lane=lane))
-    others = [replace(lane, after=after) for after in ("first", "", "engine")]
-    assert [*map(scheduler._has_room, others)] == [True, True, False]
 
 
 def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
