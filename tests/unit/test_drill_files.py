@@ -110,7 +110,7 @@ def test_new_writes_a_valid_drill(scenario: str, tmp_path: Path, monkeypatch: py
 
 def test_a_probe_that_a_pod_cannot_judge_is_a_mistake_of_the_file(tmp_path: Path) -> None:
     """It is reported before a cluster is made."""
-    probe = "probe: {url: 'http://web.shop.svc/', inside: true%s}\n"
+    probe = "objectives: {rto: 1m}\nprobe: {url: 'http://web.shop.svc/', inside: true%s}\n"
     with pytest.raises(FileProblems, match="a pod sees no status"):
         files.load(drill_file(tmp_path, f"{LOCAL}{probe % ''}steps: [{FAULT}]"))
     assert files.load(drill_file(tmp_path, f"{LOCAL}{probe % ', expect: Tea'}steps: [{FAULT}]")).spec.probe.inside
