@@ -69,8 +69,8 @@ class Watch:
         threading.Thread(target=self._look, daemon=True, name="watch").start()
 
     def _look(self) -> None:
-        while True:
-            _clock.pause(0.25)
+        never = threading.Event()
+        while not never.wait(0.25):  # not `_clock.pause`: tests replace it by a leap of their own clock
             self._seen[waits_for(_frames().get(self._main))] += 1
 
     @pytest.hookimpl(wrapper=True)
