@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def close(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    """From now on whoever lists a folder of this name is refused."""
+    """From now on a folder of this name cannot be listed."""
     read = os.scandir
 
     def refused(path: Any) -> Any:

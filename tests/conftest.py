@@ -97,7 +97,7 @@ def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[KeptClus
 
 @pytest.fixture
 def leaps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who pauses goes on at once, and the clock says that the time has passed. For tests in which nobody else works."""
+    """A pause ends at once, and the clock shows that its time has passed. For tests that start no threads."""
     from pytest_k8sha import _clock
 
     real, ahead = _clock.time, 0.0

@@ -89,8 +89,8 @@ class Home:
         return Cluster(state, LocalProvider(), run=run, private=private, ceiling=ceiling)
 
     def settled(self, name: str) -> Cluster:
-        """As `kept`, once the cluster has what it makes by itself some moments after its start: whoever compares what
-        is there before and after would take it for somebody's."""
+        """As `kept`, once the cluster has what it makes by itself some moments after its start: a comparison of what
+        is there before and after would take it for a leftover."""
         cluster = self.kept(name)
         await_leaders(cluster)
         for space in cluster.resource("v1", "Namespace").list():

@@ -171,7 +171,7 @@ def test_a_wrong_server_name_is_refused(three: Cluster) -> None:
     assert caught.value.kind == "tls"
 
 
-def test_a_dialled_server_knows_who_asks(three: Cluster) -> None:
+def test_a_dialled_server_gets_the_identity(three: Cluster) -> None:
     """The identity goes along, and so does an impersonation with several groups, each for itself."""
     url = control_plane.endpoints(three)[1].url
     direct = three.client.at(url, server_name=control_plane.SERVER_NAME)
@@ -206,7 +206,7 @@ def test_leaders_lead_back_to_members(three: Cluster) -> None:
     assert three.faults.member_of("somebody-else_1234") is None
 
 
-def test_a_rehearsed_eviction_evicts_nobody(three: Cluster) -> None:
+def test_a_rehearsed_eviction_evicts_no_pod(three: Cluster) -> None:
     """Every workload is let through, and the same pods are there afterwards."""
     found = evictable(three)
     before = {pod["metadata"]["uid"] for pod in three.resource("v1", "Pod").list("shop")}

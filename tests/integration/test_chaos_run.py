@@ -143,7 +143,7 @@ def test_a_key_aborts(local_cluster: KeptCluster, service: Service, tmp_path: Pa
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name)
-def test_who_is_told_to_end_takes_the_fault_back(
+def test_a_terminated_run_takes_the_fault_back(
     local_cluster: KeptCluster, tmp_path: Path, number: signal.Signals
 ) -> None:
     """By a supervisor, or since the terminal was closed: as by Ctrl-C, and a second signal does not cut it short."""

@@ -251,7 +251,7 @@ def test_a_plain_web_service_fails_over(pair: Pair, tmp_path: Path) -> None:
     assert (shop.methods["PUT"], shop.methods["DELETE"], shop.active) == (1, 0, "east")
 
 
-def test_an_object_says_who_serves(pair: Pair) -> None:
+def test_an_object_names_the_active_member(pair: Pair) -> None:
     """A controller's field is patched and read back. What the API refuses is refused, what is above the ceiling is not
     sent."""
     cluster = pair.clusters["east"]

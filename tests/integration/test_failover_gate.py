@@ -184,7 +184,7 @@ def test_orders_by_hand(gate: Gate) -> None:
 
 
 def test_it_begins_again_where_it_ended(gate: Gate) -> None:
-    """SIGKILL to HAProxy, which is started again; and to the gate, with which it ends. Whoever served serves."""
+    """SIGKILL to HAProxy, which is started again; and to the gate, with which it ends. The same member serves."""
     gate.until("east")
     gate.how.switch("west")
     [proxy] = psutil.Process(gate.program.pid).children()
@@ -198,7 +198,7 @@ def test_it_begins_again_where_it_ended(gate: Gate) -> None:
     assert gate.served("PUT") == {"west": 1}
 
 
-def test_a_reload_of_somebody_elses_proxy_is_mended(gate: Gate) -> None:
+def test_a_reload_of_an_external_proxy_is_mended(gate: Gate) -> None:
     """HAProxy runs by itself, as `--config` prints it, and is started anew: nobody is served by it until it is told
     again."""
     gate.until("east")

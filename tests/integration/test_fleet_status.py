@@ -76,7 +76,7 @@ def test_contexts_that_hang_cost_one_time_out(local_cluster: KeptCluster, tmp_pa
     assert len(same) == 3
 
 
-def test_a_context_that_is_not_there_stops_nobody(local_cluster: KeptCluster, tmp_path: Path) -> None:
+def test_a_missing_context_stops_no_other_cluster(local_cluster: KeptCluster, tmp_path: Path) -> None:
     """An unknown context is told of by name, and what there is instead; the others are looked at."""
     file = kubeconfig(tmp_path / "config", local_cluster.kubeconfig, ["east"], {})
     code, seen, _ = status("--context", "east", "--context", "weest", "--kubeconfig", str(file))

@@ -1,4 +1,4 @@
-"""Whoever a kubeconfig makes of ``kubectl``, it makes of k8sha."""
+"""A kubeconfig gives k8sha the identity that it gives ``kubectl``."""
 
 from __future__ import annotations
 
@@ -165,7 +165,7 @@ def by_k8sha(case: Mapping[str, Any], folder: Path, env: Mapping[str, str], patc
 
 
 def ask(folder: Path, requests: int = 1) -> str:
-    """Sends requests as whoever the environment says; returns why there is no answer."""
+    """Sends requests with the identity that the environment names; returns why there is no answer."""
     try:
         context = kubeconfig.load()
         guard = Guard("c", Impact.OBSERVE, Run("run-1", "me", 0), look=lambda _: None)

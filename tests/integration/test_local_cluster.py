@@ -157,7 +157,7 @@ def test_certificate_requests_are_signed(single: Made) -> None:
     eventually(lambda: client.get(f"{path}/bob")["status"].get("certificate"), what="bob's certificate", timeout=60)
 
 
-def test_the_audit_log_tells_who_did_what(single: Made) -> None:
+def test_the_audit_log_has_each_request_with_its_user(single: Made) -> None:
     """Every request is in the log with its user, and the supervisor's own probes are not."""
     client_of(single).get("/api/v1/namespaces/audit-probe-is-not-there/pods")
     text = single.provider.logs(single.state)["audit-0"].read_text()

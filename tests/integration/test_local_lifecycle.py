@@ -88,7 +88,7 @@ def test_a_port_that_is_taken_meanwhile_is_not_the_end(tmp_path: Path) -> None:
 
 
 def test_a_cluster_ends_with_its_folder(tmp_path: Path) -> None:
-    """Whoever removes the folder of a kept cluster leaves nothing that runs for ever: nobody could find it."""
+    """The processes of a kept cluster end when its folder is removed, since no command could find them."""
     made = make(provider_in(tmp_path), tmp_path, "east", None, nodes=0)
     running = processes_of(made)
     assert len(running) > 3

@@ -79,7 +79,7 @@ def test_one_member_is_killed(healed: Made, component: str) -> None:
     client.request("POST", "/api/v1/namespaces/default/configmaps", body=body)
 
 
-def test_a_server_that_begins_anew_serves_nobody_until_it_is_ready(healed: Made) -> None:
+def test_a_restarted_server_gets_no_connection_until_it_is_ready(healed: Made) -> None:
     """It listens some seconds before; a connection that it was given then would be lost again."""
     control, listeners = Control(healed.place), healed.provider.listeners(healed.state)
     (port,) = [one.port for one in listeners if (one.component, one.member) == ("kube-apiserver", 1)]

@@ -307,7 +307,7 @@ def test_a_controller_that_is_away_is_waited_for(cluster: Cluster, space: str) -
         ladder(cluster, experiment(cluster, space), wait=0.02, idle=lambda: "nobody leads").force_recovery()
 
 
-def test_who_is_at_work_is_told_by_the_lease(cluster: Cluster, space: str) -> None:
+def test_the_lease_shows_whether_the_controller_runs(cluster: Cluster, space: str) -> None:
     """A lease that nobody renews is that of a controller that died; a way back gives it up for the next one. One that
     is renewed, or not needed, is let be."""
     controller(cluster, space)

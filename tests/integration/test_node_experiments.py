@@ -127,7 +127,7 @@ def test_a_cordon_is_journalled_and_taken_back(cluster: Cluster, tmp_path: Path)
 def test_a_drain_evicts_and_tells_what_stays(cluster: Cluster, space: str, tmp_path: Path) -> None:
     """Pods leave the node as the budget lets them, but for one that nobody would make again. With a budget of all
     nobody moves: that is no drain, and it says who stays. It ends early when the abort predicate holds, and counts for
-    whoever judges it by what was blocked."""
+    a check that judges it by what was blocked."""
     node = ready(cluster, space)[0]["spec"]["nodeName"]
     wanted = order("empty", "drain", nodes={"names": [node]}, proveWithin="30s", accept=["outage"])
     engine = NodesEngine(cluster)

@@ -170,7 +170,7 @@ def test_a_drain_ends_when_every_pod_is_gone(cluster: Cluster, spaces: list[str]
 
 @pytest.mark.parametrize("initial", [[], ["migrate"]], ids=["no init container", "one init container"])
 def test_an_update_that_hangs_is_in_no_release_s_way(cluster: Cluster, initial: list[str]) -> None:
-    """Whoever applies by the server has no conflict, neither meanwhile nor afterwards, and gets the template that he
+    """A server-side apply has no conflict, neither meanwhile nor afterwards, and gets the template that it
     gave. The run's container is the first of all, and taken back once."""
     space, deployments = cluster.create_namespace("hangs"), cluster.resource("apps/v1", "Deployment")
     body = canary.deployment("web")

@@ -124,7 +124,9 @@ def test_observing_checks_write_nothing(local_cluster: KeptCluster, leaky: Tenan
         escalation.judge_roles(Judge(), low, tenants)
 
 
-def test_who_allowed_it_is_told(east: Cluster, leaky: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_diagnostics_name_the_binding_that_allows_a_request(
+    east: Cluster, leaky: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The diagnostics of a failed check name the very binding, its role, who wrote them, and the rule that lets it; and
     what else the persona holds, wherever it is."""
     monkeypatch.setattr(diagnostics, "BUDGET", 60.0)  # all of it is wanted, and a busy machine is slow to get there

@@ -262,7 +262,7 @@ def _template(model: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("model", ["namespace", "tenant-crd"])
-def test_a_namespace_of_somebody_else_is_refused(model: str, east: Cluster, controllers: Path) -> None:
+def test_a_foreign_namespace_is_refused(model: str, east: Cluster, controllers: Path) -> None:
     """It is named, nothing in it or beside it is changed, and no Tenant is made."""
     name = nonce("theirs")
     other = replace(east.run, id="run-somebody-else")
@@ -282,7 +282,7 @@ def test_a_namespace_of_somebody_else_is_refused(model: str, east: Cluster, cont
     east.delete_namespace(name, wait=False)
 
 
-def test_a_persona_that_nobody_can_act_as(east: Cluster, local_cluster: KeptCluster, tmp_path: Path) -> None:
+def test_unusable_personas_are_reported_at_once(east: Cluster, local_cluster: KeptCluster, tmp_path: Path) -> None:
     """A kubeconfig without good credentials, an administrator who may not impersonate, a namespace that is not there:
     all told at once, and nothing is changed."""
     kubeconfig = yaml.safe_load(local_cluster.kubeconfig.read_text())

@@ -54,7 +54,7 @@ def fleet(local_cluster: KeptCluster, tmp_path: Path) -> Iterator[Path]:
         cluster.delete_namespace(namespace, wait=False)
 
 
-def test_who_reaches_the_database(local_cluster: KeptCluster, fleet: Path) -> None:
+def test_the_table_names_the_pods_that_reach_the_database(local_cluster: KeptCluster, fleet: Path) -> None:
     """The table names the pods, the database and what opens it; the other direction is closed."""
 
     def answer(*options: str) -> tuple[int, Any]:

@@ -1,4 +1,4 @@
-"""A pod asks for a probe: what it sees of a service counts, and what becomes of the way to the pod does not."""
+"""A pod asks for a probe: what it sees of a service counts, and a broken connection to the pod does not."""
 
 from __future__ import annotations
 

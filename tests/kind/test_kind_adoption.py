@@ -31,7 +31,7 @@ def test_adoption_never_deletes(kind_cluster: Cluster, engine: Engine, tmp_path:
 
 
 def test_deleting_it_by_hand_does_nothing(kind_cluster: Cluster, engine: Engine, tmp_path: Path) -> None:
-    """The provider itself refuses, whoever asks; only the copy of the kubeconfig goes."""
+    """The provider itself refuses every caller; only the copy of the kubeconfig goes."""
     name = kind_cluster.state.details["cluster"]
     before = kind_clusters.containers(engine, name)
     with kind_clusters.fleet(tmp_path, f"west=kind:{name}") as fleet:

@@ -156,7 +156,7 @@ def test_a_pod_that_no_node_takes(kind_cluster: Cluster, images: Images, space: 
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="there is no kubectl")
-def test_kubectl_on_a_cluster_of_somebody_else(kind_cluster: Cluster, space: str, tmp_path: Path) -> None:
+def test_kubectl_on_an_existing_cluster(kind_cluster: Cluster, space: str, tmp_path: Path) -> None:
     """On a cluster that may be used up to *exercise*, kubectl changes the run's own namespace and nothing else. What it
     makes carries the run's label. The library `kubernetes` takes the same way."""
     name, uid = kind_cluster.state.details["cluster"], kind_cluster.capabilities.uid

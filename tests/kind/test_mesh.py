@@ -149,7 +149,7 @@ def test_a_rare_schedule_is_run_once(stage: Stage) -> None:
     assert mesh_rig.objects(stage.cluster, stage.space) == []
 
 
-def test_a_schedule_ends_though_nobody_ends_it(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_schedule_ends_without_its_driver(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its driver does nothing more, as after SIGKILL: Chaos Mesh itself ends it, and that is no longer the fault that
     was to be held."""
     monkeypatch.setattr(manifests, "MARGIN", 5.0)

@@ -125,7 +125,7 @@ def test_a_run_that_was_killed_leaves_no_table(databases: Databases) -> None:
         system.read("k8sha_left")
 
 
-def test_who_cannot_be_asked_is_not_judged(
+def test_a_database_that_cannot_be_queried_is_not_judged(
     kind_cluster: Cluster, postgres_image: str, images: Images, space: str
 ) -> None:
     """No database is not evaluated; one without psql, or with another password, is inconclusive, and each says why."""

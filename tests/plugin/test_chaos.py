@@ -56,7 +56,7 @@ def test_is_aborted(chaos, cluster, availability):
         chaos.run(probe)
 
 @pytest.mark.chaos("nobody.yaml")
-def test_hits_nobody(chaos):
+def test_hits_no_pod(chaos):
     chaos.run()
 
 @pytest.mark.chaos("restart.yaml")
@@ -85,7 +85,7 @@ def test_a_service_is_judged_under_a_fault(real: Inner) -> None:
     assert verdicts == {
         "test_survives": "passed",
         "test_is_aborted": "inconclusive",
-        "test_hits_nobody": "inconclusive",
+        "test_hits_no_pod": "inconclusive",
         "test_forgets": "inconclusive",
         "test_inside": "passed",
     }
@@ -102,7 +102,7 @@ def test_a_service_is_judged_under_a_fault(real: Inner) -> None:
     assert {row["figure"] for row in both} >= {"error_rate %", "downtime s"}
     assert "the abort predicate holds: error_rate" in found["test_is_aborted"]["reason"]
     assert [len(line["faults"]) for line in found["test_is_aborted"]["timelines"]] == [0, 1]
-    assert "zero targets" in found["test_hits_nobody"]["reason"]
+    assert "zero targets" in found["test_hits_no_pod"]["reason"]
     assert "zero subjects" in found["test_forgets"]["reason"]
     assert real.left() == []
 

@@ -76,7 +76,7 @@ def test_a_fleet_of_one_fails_over_nowhere(inner: Inner) -> None:
     assert inner.lines("cluster") == []
 
 
-def test_only_who_observes_passes_the_ceiling(real: Inner, local_cluster: KeptCluster) -> None:
+def test_only_an_observing_test_passes_the_ceiling(real: Inner, local_cluster: KeptCluster) -> None:
     """The look at the fleet lets a test see clusters that it may not touch; it lets nobody touch them."""
     real.write("""
 @check("TST-FLT-001", "t", severity="low", impact="observe")

@@ -134,7 +134,7 @@ def test_breaks(judge): raise ValueError("a bug")
 """
 
 
-def test_nobody_is_asked_to_look_at_what_does_not_apply(inner: Inner) -> None:
+def test_pdb_does_not_stop_at_a_check_that_does_not_apply(inner: Inner) -> None:
     """To pytest *not evaluated* is a skip: --pdb and its like stop at what broke alone, and the reason stays whole."""
     inner.write(UNFIT, conftest=SEEN)
     assert "looked at ['test_breaks: ValueError']" in inner.run("-s").outlines

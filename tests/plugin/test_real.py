@@ -147,7 +147,7 @@ def test_again(n, tenants):
 
 @pytest.mark.parametrize("workers", [0, 2])
 def test_tenants(real: Inner, local_cluster: KeptCluster, workers: int) -> None:
-    """Two tenants are made once a run, whoever asks first; they have real credentials; they go at the end."""
+    """Two tenants are made once a run, for the first test that asks; they have real credentials; they go at the end."""
     before = objects(local_cluster)
     real.write(TENANTS)
     result = real.run(workers=workers)

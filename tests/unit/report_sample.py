@@ -62,7 +62,7 @@ CHECKS = [
 WHY = {
     "TEN-ACC-004": "A secret that the neighbour can read is no secret: database passwords, tokens and keys of one tenant become"
     " those of all.",
-    "TEN-ACC-005": "Whoever may only look must not look at credentials. With them a viewer becomes whoever they belong to.",
+    "TEN-ACC-005": "A viewer must not read credentials. With them a viewer can act as their owner.",
     "TEN-NET-001": "Who may write endpoints can send the traffic of its own Service, and of an ingress above it, to pods that"
     " no policy lets it reach.",
     "AVL-WRK-002": "Without a budget a drain may stop all replicas at once; with one that cannot be kept no node can be drained.",

@@ -73,8 +73,8 @@ def test_an_object_says_itself_how_many_it_hits(tmp_path: Path, share: dict[str,
     assert lint([path]).exit_code == 1
 
 
-def test_who_accepts_a_fault_in_a_system_namespace_is_not_refused_for_it(tmp_path: Path) -> None:
-    """By an annotation, in a K8shaExperiment, by whoever runs the file, and in Python; without it all four refuse."""
+def test_an_accepted_fault_in_a_system_namespace_is_not_refused(tmp_path: Path) -> None:
+    """By an annotation, in a K8shaExperiment, by an option, and in Python; without it all four refuse."""
     accepted = {**CUT, "metadata": {**CUT["metadata"], "annotations": {"k8sha.dev/accept": "[foreign, system]"}}}
     for document in (accepted, own(CUT, {"accept": ["system"]})):
         path = written(tmp_path, document)

@@ -120,7 +120,7 @@ def test_a_quorum_that_did_harm_is_not_taken_again(monkeypatch: pytest.MonkeyPat
         ([(1.0, 1.1), (9.0, 9.1)], Verdict.INCONCLUSIVE),
     ],
 )
-def test_silence_takes_somebody_who_asks(times: list[tuple[float, float | None]], verdict: Verdict) -> None:
+def test_silence_is_proved_only_by_requests(times: list[tuple[float, float | None]], verdict: Verdict) -> None:
     """There is no quorum from 2 to 5: what was written before and after it shows nothing of that time."""
     attempts = [
         Attempt(n, "", "", invoked, ledgers.Outcome.INFO if settled is None else ledgers.Outcome.OK, settled)

@@ -22,7 +22,7 @@ from pytest_k8sha.chaos.spec import order
         ("kill", False, (0,), False),
     ],
 )
-def test_a_program_whose_address_nobody_knows(action: str, halted: bool, running: tuple[int, ...], holds: bool) -> None:
+def test_a_program_without_a_known_address(action: str, halted: bool, running: tuple[int, ...], holds: bool) -> None:
     """As on kind. A frozen one is still there, so that it is asked whether it is stopped; a killed one is gone."""
     faults = SimpleNamespace(halted=lambda *_: halted, running=lambda _: running)
     cluster: Any = SimpleNamespace(faults=faults, provider=SimpleNamespace(listeners=lambda _: ()), state=None)

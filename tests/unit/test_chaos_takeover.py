@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize(("links", "actions"), [(True, ["freeze", "cut"]), (False, ["freeze", "freeze"])])
-def test_who_works_on_beside_a_successor_is_found(
+def test_an_old_leader_that_works_beside_its_successor_is_found(
     links: bool, actions: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The scheduler ends when it notices, and another process comes; the controller manager goes on as if it led."""
@@ -44,7 +44,7 @@ def test_who_works_on_beside_a_successor_is_found(
     assert "still worked beside east-1" in judge.findings[1].seen
 
 
-def test_only_who_took_over_is_restarted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_successor_is_restarted(monkeypatch: pytest.MonkeyPatch) -> None:
     """Where a dead leader was not replaced, that is the finding: nothing more is broken."""
     done: list[tuple[str, str]] = []
 
@@ -66,7 +66,7 @@ def test_only_who_took_over_is_restarted(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 @pytest.mark.parametrize("leads", ["east-0", "east-2"])
-def test_only_who_leads_is_taken_away(leads: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_leader_is_taken_away(leads: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Between the choice of a leader and its end another one may have taken over, who then seems to follow at once."""
     killed: list[str] = []
     monkeypatch.setattr(leader_election.canary, "placed", lambda *_, **__: "node-1")

@@ -115,7 +115,7 @@ def test_a_broken_transport_is_no_answer(answer: Answer, kind: str, tmp_path: Pa
         assert not deadline.passed
 
 
-def test_nobody_listens(tmp_path: Path) -> None:
+def test_a_closed_port_is_refused(tmp_path: Path) -> None:
     """A closed port is `refused`, at once."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
@@ -239,7 +239,7 @@ def test_many_threads_make_the_first_client() -> None:
 
 
 def test_many_threads_have_the_same_keys_at_once(tmp_path: Path) -> None:
-    """Whoever makes a client beside others finds the certificate whole, in a file that nobody else may read."""
+    """A thread that makes a client beside others finds the certificate whole, in a file that no other user may read."""
     text = "-----BEGIN CERTIFICATE-----\n" + "k8sha\n" * 20000
     cluster = {"server": "https://127.0.0.1:1", "certificate-authority-data": base64.b64encode(text.encode()).decode()}
     names = [f"c{number}" for number in range(40)]

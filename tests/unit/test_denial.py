@@ -99,8 +99,8 @@ def _error(message: str, status: int = 403, reason: str = "Forbidden") -> ApiErr
 
 
 @pytest.mark.parametrize(("message", "by", "name"), REAL, ids=[f"{by}-{i}" for i, (_, by, _n) in enumerate(REAL)])
-def test_who_refused_is_read_from_the_servers_words(message: str, by: str, name: str) -> None:
-    """Each real message is attributed to whoever sent it, with the name it gave."""
+def test_a_denial_is_attributed_by_the_servers_message(message: str, by: str, name: str) -> None:
+    """Each real message is attributed to its sender, with the name it gave."""
     denial = attribute(_error(message))
     assert denial
     assert (denial.by, denial.name) == (by, name)

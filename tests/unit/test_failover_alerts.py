@@ -183,7 +183,7 @@ process_start_time_seconds 1.7e+09
         (METRICS % (7, 3, 1), "30s", False, Verdict.FAILED, "it ended while the cluster was still lost"),
     ],
 )
-def test_who_was_told_is_seen_by_what_arrived(
+def test_a_notification_counts_when_it_arrived(
     tmp_path: Path, after: str, fires: str, lasts: bool, verdict: Verdict, says: str
 ) -> None:
     """Alertmanager has the alert and knows its receiver; that is not all, and the alert has to last as long as the

@@ -40,7 +40,7 @@ def test_it_takes_several_failures() -> None:
     assert arbiter.due(1) == ("west", "east is lost: silent")
 
 
-def test_nobody_writes_before_the_right_of_the_last_one_is_over() -> None:
+def test_no_member_writes_before_the_last_lease_is_over() -> None:
     """It lasts from the last time that it was given, and is given to nobody while the members change."""
     arbiter = serving()
     assert arbiter.grant("east", 1, ["west"], 5)
@@ -54,7 +54,7 @@ def test_nobody_writes_before_the_right_of_the_last_one_is_over() -> None:
     assert arbiter.memory.level == []  # what it said was of a term that is over
 
 
-def test_who_lacks_writes_does_not_take_over() -> None:
+def test_a_member_that_lacks_writes_does_not_take_over() -> None:
     """Unless somebody orders it by force."""
     arbiter = serving()
     arbiter.grant("east", 1, [], 1)
@@ -67,8 +67,8 @@ def test_who_lacks_writes_does_not_take_over() -> None:
     assert "not well: sick" in arbiter.objection("west", force=True)
 
 
-def test_why_nobody_is_fit_is_told() -> None:
-    """A member that was drained stays so until it is ordered to serve, and whoever asks is told."""
+def test_the_arbiter_says_why_no_member_is_fit() -> None:
+    """A member that was drained stays so until it is ordered to serve, and the status says so."""
     arbiter = serving()
     assert arbiter.unfit() == ""
     arbiter.drain("west")
@@ -143,7 +143,7 @@ def test_a_restart_forgets_nothing(tmp_path: Path) -> None:
     assert Memory.load(tmp_path / "none", ["east", "west"]) == Memory()
 
 
-def test_reads_go_by_weight_to_those_who_have_everything() -> None:
+def test_reads_go_by_weight_to_members_with_every_write() -> None:
     """Without weights, and when nobody with one is fit, they follow the writes."""
     arbiter = serving()
     assert arbiter.shares({"east": None, "west": None}) == {"east": 100, "west": 0}
@@ -153,7 +153,7 @@ def test_reads_go_by_weight_to_those_who_have_everything() -> None:
     assert arbiter.shares({"east": 0, "west": 100}) == {"east": 100, "west": 0}
 
 
-def test_who_is_drained_is_read_from_no_more() -> None:
+def test_a_drained_member_gets_no_reads() -> None:
     """It has everything, and a weight; somebody wants to switch it off."""
     arbiter = serving()
     arbiter.drain("west")

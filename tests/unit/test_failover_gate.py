@@ -110,7 +110,7 @@ def town(tmp_path: Path) -> Iterator[Town]:
         yield found
 
 
-def test_only_who_has_the_token_gives_orders(town: Town) -> None:
+def test_orders_need_the_token(town: Town) -> None:
     """Nor does anybody else get the right to write. Without the word, or with another one, nothing moves."""
     with town.gate():
         town.until(lambda status: status.active == "east")
@@ -150,7 +150,7 @@ def test_a_full_disk_ends_no_gate(town: Town) -> None:
         town.until(lambda status: status.active == "west")
 
 
-def test_who_was_drained_stays_so(town: Town) -> None:
+def test_a_drained_member_stays_drained(town: Town) -> None:
     """The gate is started anew while somebody works on west."""
     with town.gate():
         town.until(lambda status: status.active == "east")

@@ -149,7 +149,7 @@ class Sign(Pointed):
         self.told.append(to)
 
 
-def test_to_drain_a_standby_moves_nobody() -> None:
+def test_a_drained_standby_moves_no_user() -> None:
     """Users are with the second of three; the first takes over only when that one is drained."""
     sign = Sign(["a", "b", "c"], "b")
     sign.drain("c")

@@ -221,7 +221,7 @@ def test_a_failover_is_recorded_by_its_parts(square: Square, monkeypatch: pytest
     assert whole.verify.hi > 0
 
 
-def test_nobody_asks_the_mechanism_while_it_takes_users_home(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_mechanism_is_not_polled_during_a_failback(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its programs may take a lock, and an order would fail by a question that nobody needs answered any more."""
     town: Any = square.mechanism
     failback, asking = town.failback, []
@@ -299,7 +299,7 @@ def test_a_run_orders_nothing_above_a_ceiling(tmp_path: Path) -> None:
     assert moved.exists()
 
 
-def test_who_was_cut_off_has_to_be_heard_meanwhile(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_partitioned_member_must_answer_during_the_partition(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
     """East is asked past the mechanism by way of the network that is lost. What it says when that is back, until the
     failback is taken, is no proof that it wrote nothing."""
     town: Any = square.mechanism
@@ -365,7 +365,7 @@ def test_what_is_kept_is_read_where_it_is_written(
     assert "what was written meanwhile" in {f.subject for f in judge.findings if f.verdict is wanted}
 
 
-def test_who_has_no_heir_shows_no_calm(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_without_a_successor_proves_no_calm(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
     """Where east is not fit again after the first failover nobody could go back there, and the second fault is left
     out."""
     town: Any = square.mechanism
@@ -425,7 +425,7 @@ def test_an_error_refuses_nothing(square: Square, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.parametrize(("word", "left", "wanted"), [("switch", 0, Verdict.PASSED), ("drain", 7, Verdict.FAILED)])
-def test_who_was_left_behind_is_found(square: Square, word: str, left: int, wanted: Verdict) -> None:
+def test_users_that_did_not_move_are_found(square: Square, word: str, left: int, wanted: Verdict) -> None:
     """Three of ten users have moved, and the others go on at east: neither the first of them nor a failback that comes
     before the pause is over may hide that."""
     town: Any = square.mechanism

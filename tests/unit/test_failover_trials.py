@@ -69,7 +69,7 @@ def test_errors_are_counted_in_their_window(until: float) -> None:
     assert verdict(service_failover.few_errors, seen, errors="40%", window="20s")[0] is Verdict.PASSED
 
 
-def test_who_never_took_over_is_named() -> None:
+def test_a_member_that_never_took_over_is_named() -> None:
     """A member that was given back in the end is no failover, and the finding says so; one that was late is not
     accused of it."""
     judge = Judge()
@@ -128,7 +128,7 @@ def test_a_short_second_fault_proves_no_calm() -> None:
     assert verdict(service_failover.calm, trial(("east", 0, 120)))[0] is Verdict.INCONCLUSIVE
 
 
-def test_who_did_not_serve_cannot_be_lost() -> None:
+def test_the_loss_of_a_member_that_did_not_serve_proves_nothing() -> None:
     """Whatever the mechanism says: where the second member serves all the time nobody has to move, and nothing is
     proved by it."""
     with pytest.raises(Inconclusive, match="west acknowledged what users wrote before, and not east"):
@@ -138,7 +138,7 @@ def test_who_did_not_serve_cannot_be_lost() -> None:
 
 
 @pytest.mark.parametrize("judged", [service_failover.served_again, service_failover.calm])
-def test_whoever_serves_again_has_the_data(judged: Any) -> None:
+def test_the_member_that_takes_over_must_have_the_data(judged: Any) -> None:
     """Users who are served in time, by one failover, and miss the last second of their writes are not well served."""
     once = ("east", 0, LOST), ("west", 12, 120)
     assert verdict(judged, trial(*once, held=LONGER))[0] is Verdict.PASSED
@@ -178,7 +178,7 @@ def test_fencing_is_proved_by_answers_alone(tmp_path: Path) -> None:
     ledger.close()
 
 
-def test_who_was_not_asked_may_be_a_second_writer() -> None:
+def test_an_unprobed_member_may_be_a_second_writer() -> None:
     """At the failover it is the first member, at the failback the second; who goes on writing then is found."""
     back = Return(Fault("failback", 60.0, 61.0))
     whole = [("east", 0, LOST), ("west", 12, 60), ("east", 62, 120)]
@@ -229,7 +229,7 @@ def test_two_writers_are_told_whatever_else_can_be_tried() -> None:
 
 
 def test_a_return_by_itself_is_no_second_writer() -> None:
-    """As with `backup` servers of HAProxy: whoever was lost serves again when it is well, and the other one ends. What
+    """As with `backup` servers of HAProxy: the lost member serves again when it is well, and the other one ends. What
     was written meanwhile must be there. As soon as the other one goes on there are two."""
     alone = [("east", 0, LOST), ("west", 12, 60), ("east", 60, 120)]
 
@@ -304,7 +304,7 @@ def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
     assert told(trial(("east", 0, LOST), ("west", LOST, 120), failed="no answer"), well)[0] is Verdict.FAILED
 
 
-def test_who_has_moved_is_known_after_the_pause() -> None:
+def test_moved_users_are_counted_after_the_pause() -> None:
     """Until then anybody may wait for the switch, and after the failback nobody has to be elsewhere. A share of the
     reads is the first member's by the plan."""
     back = Return(Fault("failback", 60.0, 61.0))

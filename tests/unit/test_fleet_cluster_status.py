@@ -46,7 +46,7 @@ def seen(folder: Path, answers: dict[str, tuple[int, Any]]) -> ClusterStatus:
         return look(cluster, 20)
 
 
-def test_who_may_not_read_kube_system_is_answered(tmp_path: Path) -> None:
+def test_a_login_that_may_not_read_kube_system_gets_a_status(tmp_path: Path) -> None:
     """A role that knows only its own namespaces: which cluster it is stays open, and the rest is looked at."""
     found = seen(tmp_path, {"/version": (200, {"gitVersion": "v1.36.3"})})
     assert (found.failure, found.uid, found.version) == ("", "", "v1.36.3")
@@ -55,7 +55,7 @@ def test_who_may_not_read_kube_system_is_answered(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("status", [401, 500])
-def test_who_is_refused_altogether_is_not(tmp_path: Path, status: int) -> None:
+def test_a_refused_login_gets_no_status(tmp_path: Path, status: int) -> None:
     """A login that has ended and a server that is ill are no answer."""
     found = seen(tmp_path, {"/api/v1/namespaces/kube-system": (status, {"kind": "Status", "message": "no"})})
     assert str(status) in found.failure

@@ -91,7 +91,7 @@ def test_lists_that_are_sets_have_no_order(path: str, items: list[Any]) -> None:
     assert told([here], [less])
 
 
-def test_who_waits_for_a_login_holds_up_nobody() -> None:
+def test_a_hanging_login_holds_up_no_other_cluster() -> None:
     """The command that gets its credentials does not end; the others are read, and it is told."""
     over = threading.Event()
 
@@ -165,7 +165,7 @@ def test_only_the_systems_own_namespaces_are_left_out() -> None:
         assert judge.findings[0].seen == "1 objects"
 
 
-def test_a_node_port_that_somebody_named_is_drift() -> None:
+def test_an_explicit_node_port_is_drift() -> None:
     """What stands before the cluster sends its traffic there. By server-side apply no annotation tells of it, but the
     manager of the field; a port that the server chose has none."""
 

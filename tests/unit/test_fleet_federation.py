@@ -194,7 +194,7 @@ def test_an_export_is_judged_by_its_conditions(conditions: dict[str, str], verdi
         ([], "does not name blue"),
     ],
 )
-def test_an_import_names_who_serves(listed: list[str], told: str) -> None:
+def test_an_import_names_the_exporting_clusters(listed: list[str], told: str) -> None:
     """Clusters are known by what they are called in their set."""
     good = {"a/b": export(Valid="True")}
     members = {
@@ -218,7 +218,7 @@ def test_an_import_names_who_serves(listed: list[str], told: str) -> None:
         ("north", Verdict.FAILED, "names north, which did not answer: GET /apis got no answer (refused)"),
     ],
 )
-def test_who_may_not_be_read_is_not_lost(
+def test_an_unreadable_cluster_is_not_lost(
     monkeypatch: pytest.MonkeyPatch, named: str, verdict: Verdict, words: str
 ) -> None:
     """West forbids the list of its exports: an import that names it may be right, and nobody can tell."""
@@ -239,8 +239,8 @@ def test_who_may_not_be_read_is_not_lost(
     assert (told.verdict, words in told.seen) == (verdict, True), told
 
 
-def test_an_import_of_nobodys_service_is_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It names no cluster, and no cluster exports it: whoever asks for it gets nowhere."""
+def test_an_import_without_an_export_is_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It names no cluster, and no cluster exports it: a request for it gets nowhere."""
     found = FleetServices({"east": Member("east", True, {}, {"a/b": imported()})})
     monkeypatch.setattr(multicluster_services, "look", lambda *_: found)
     judge = Judge()
@@ -271,7 +271,7 @@ def kept(labels: dict[str, str], *clusters: str) -> dict[str, Any]:
     return {**imported(*clusters), "metadata": {"labels": labels}}
 
 
-def test_submariner_keeps_imports_that_nobody_uses(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_submariner_keeps_unused_imports(monkeypatch: pytest.MonkeyPatch) -> None:
     """NAME-NAMESPACE-CLUSTER in its own namespace for each export, and NAME-NAMESPACE in the broker's; the pods of the
     service's namespace use the import of its own name (submariner-io/lighthouse, pkg/agent/controller)."""
     source = dict(zip(multicluster_services.SOURCE, ("old", "api"), strict=True))
@@ -295,7 +295,7 @@ def test_a_cluster_whose_name_in_the_set_is_not_known_may_be_named(monkeypatch: 
     assert "under `ids` of the federation plan" in reason
 
 
-def test_an_export_that_nobody_imports_is_told() -> None:
+def test_an_export_without_an_import_is_reported() -> None:
     """A valid export without any import serves nobody."""
     found = FleetServices({"east": Member("east", True, {"a/b": export(Valid="True")})})
     assert dict(multicluster_services._import_problems(found, Plan())) == {
@@ -407,7 +407,7 @@ def test_one_cluster_that_nothing_reached_leaves_exactness_open() -> None:
 
 
 def test_a_cluster_that_did_not_come_up_is_not_in_the_fleet() -> None:
-    """Whoever looks through a fleet passes it over; whoever asks for it by its name is told why it is not there."""
+    """Iteration over a fleet leaves it out; a look-up by its name raises an error with the reason."""
     fleet = Fleet({}, {"gone": "nobody listens"}, {})
     assert "gone" not in fleet
     with pytest.raises(Inconclusive, match="nobody listens"):

@@ -241,7 +241,7 @@ def test_an_adopted_cluster_is_never_deleted(fakes: Fakes, tmp_path: Path) -> No
     assert fakes.calls("") == []
 
 
-def test_who_does_not_answer_is_not_dead(fakes: Fakes, tmp_path: Path) -> None:
+def test_a_stopped_node_or_a_silent_engine_is_no_dead_cluster(fakes: Fakes, tmp_path: Path) -> None:
     """Nodes that are stopped, as after a start of the machine, do not run and are not gone; an engine that does not
     answer says neither."""
     state = ClusterState(

@@ -72,3 +72,9 @@ def test_the_source_names_its_subjects() -> None:
     habit = re.compile(r"(?<![\w-])(whoever|nobody|what becomes of)(?![\w-])", re.IGNORECASE)
     files = [path for folder in ("pytest_k8sha", "suites") for path in (ROOT / folder).rglob("*.py")]
     assert {str(path): match[0] for path in files if (match := habit.search(path.read_text()))} == {}
+
+
+def test_tests_name_their_subjects() -> None:
+    """No test is called after a person without a name."""
+    habit = re.compile(r"def (test_(?:\w+_)?(?:who|whoever|(?:no|some|every)body)(?:_\w+)?)\(")
+    assert [name for path in (ROOT / "tests").rglob("*.py") for name in habit.findall(path.read_text())] == []

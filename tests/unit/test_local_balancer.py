@@ -154,7 +154,7 @@ def test_a_member_that_refuses_is_passed_over() -> None:
     with_members(1, body)
 
 
-def test_nobody_serves() -> None:
+def test_a_connection_without_a_healthy_member_is_reset() -> None:
     """Without a healthy member a connection is reset instead of hanging."""
 
     async def body(balancer: Balancer, stable: int, ports: list[int]) -> None:
@@ -168,7 +168,7 @@ def test_nobody_serves() -> None:
 
 
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="others refuse what their queue has no room for")
-def test_only_a_refusal_says_that_nobody_listens(tmp_path: Path) -> None:
+def test_only_a_refusal_shows_a_closed_port(tmp_path: Path) -> None:
     """A member too busy to accept more connections is not one that has ended: its clients would all be reset."""
     certs.create(tmp_path / "pki", ())
 

@@ -96,7 +96,7 @@ def test_a_killed_process_gives_its_ports_back(tmp_path: Path) -> None:
     hold.release()
 
 
-def test_a_port_that_somebody_listens_on_is_refused(tmp_path: Path) -> None:
+def test_a_port_in_use_is_refused(tmp_path: Path) -> None:
     """A program that knows nothing of the locks is noticed as well, and the error names the port."""
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))

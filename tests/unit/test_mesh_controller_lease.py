@@ -34,7 +34,7 @@ def running(second: int) -> dict[str, Any]:
     ids=["gone", "another-pod", "alive", "started-anew", "down", "name-of-its-node", "its-node-anew", "own-name"],
 )
 def test_a_holder_is_dead_when_nothing_of_its_name_ran_then(pods: list[dict[str, Any]], ended: bool) -> None:
-    """Whoever may still live keeps its lease."""
+    """A holder that may still live keeps its lease."""
     assert has_ended(LEASE, pods) is ended
 
 

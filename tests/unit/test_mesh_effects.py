@@ -1,4 +1,4 @@
-"""Which effects can be measured, and which need the command of whoever runs the experiment."""
+"""Which effects can be measured, and which need a command of the user."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_a_percentage_is_one_of_the_limit() -> None:
         ({"timeOffset": "-10m", "containerNames": ["web", "mute"]}, False),
     ],
 )
-def test_a_clock_is_read_where_somebody_tells_the_time(spec: dict[str, Any], known: bool) -> None:
+def test_a_clock_is_read_where_a_port_serves_the_time(spec: dict[str, Any], known: bool) -> None:
     """Each container that is hit has a port; an offset that rounding alone would show is none."""
     assert measured("TimeChaos", spec) is known
 

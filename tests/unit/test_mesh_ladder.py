@@ -93,7 +93,7 @@ def test_a_pod_is_helped_though_chaos_mesh_is_gone() -> None:
     }
 
 
-def test_rules_that_nobody_takes_back_go_with_their_pod() -> None:
+def test_leftover_rules_go_with_their_pod() -> None:
     """A pod that nothing would make anew is told, and the others make way all the same."""
     pods = Pods(pod("bare", owned=False), pod("web-0"))
     with pytest.raises(NotUndone, match="the pod shop/bare may still feel it: Chaos Mesh was removed"):
@@ -101,7 +101,7 @@ def test_rules_that_nobody_takes_back_go_with_their_pod() -> None:
     assert list(pods.there) == ["bare"]
 
 
-def test_who_may_not_see_what_was_started_does_not_say_that_it_is_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_faults_of_a_workflow_are_not_called_gone(monkeypatch: pytest.MonkeyPatch) -> None:
     """A Workflow that is gone may have left its faults."""
 
     def listed(_: str) -> None:

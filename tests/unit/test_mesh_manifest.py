@@ -124,7 +124,7 @@ def test_what_this_project_writes_itself_is_no_mistake() -> None:
 
 
 def test_a_duration_is_added_where_there_is_none() -> None:
-    """An experiment without duration would outlive whoever started it; one that is long enough keeps its own."""
+    """An experiment without duration would outlive its run; one that is long enough keeps its own."""
     bounded = mesh(changed(PARTITION, duration=None), hold="10s", proveWithin="20s").bounded()
     assert bounded.object["spec"]["duration"] == "60s"
     assert mesh(changed(PARTITION, duration="5m"), hold="10s").bounded().object["spec"]["duration"] == "5m"
@@ -244,7 +244,7 @@ def test_the_far_side_is_pinned_too() -> None:
     assert one.pinned({0: pods("web-0")}, {0: []}).object["spec"]["target"] == far
 
 
-def test_a_part_that_takes_nobody_hits_nobody() -> None:
+def test_an_empty_selection_hits_no_pod() -> None:
     """Where an order accepts that: Chaos Mesh takes every pod of the namespace where ``pods`` names no namespace."""
     templates = mesh(WORKFLOW).pinned({0: pods("web-0"), 1: []}).object["spec"]["templates"]
     assert templates[2]["networkChaos"]["selector"] == {"namespaces": ["shop"], "pods": {"shop": []}}
@@ -277,7 +277,7 @@ def test_what_is_there_all_the_time() -> None:
     ],
     ids=str,
 )
-def test_who_stops_serving_is_judged_by_budgets(spec: dict[str, Any], silent: bool) -> None:
+def test_pods_that_stop_serving_are_judged_by_budgets(spec: dict[str, Any], silent: bool) -> None:
     """Pods that lose all they send are as gone as those behind a partition."""
     assert Part("NetworkChaos", spec).silences is silent
 

@@ -114,6 +114,6 @@ def test_the_share_of_a_mode(count: int, mode: str, value: int, seed: int) -> No
     assert low <= len(taken) <= high
 
 
-def test_a_mode_that_is_not_known_takes_nobody() -> None:
+def test_an_unknown_mode_selects_no_pod() -> None:
     """What is misspelt does not become everybody."""
     assert Selection({}, "everyone", own="shop").taken(PODS, 0) == []

@@ -142,7 +142,7 @@ def test_a_log_is_read_from_the_same_moment_however_late(monkeypatch: pytest.Mon
     assert asked == [2, 12]
 
 
-def test_what_has_arrived_is_read_by_who_comes_late(monkeypatch: pytest.MonkeyPatch, leaps: None) -> None:
+def test_a_late_thread_reads_the_answers_that_arrived(monkeypatch: pytest.MonkeyPatch, leaps: None) -> None:
     """A thread that has to wait for its turn finds the deadline over and the answers there: they are no silence."""
     arrived = [[(0, DATA, b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")]]
     arrived.append([(1, *arrived[0][0][1:])])

@@ -103,7 +103,7 @@ def test_closed_ways_pass_and_are_in_the_table() -> None:
         ),
     ],
 )
-def test_a_label_that_every_pod_can_have_names_nobody(peer: dict[str, Any], label: str) -> None:
+def test_a_label_that_every_pod_can_have_restricts_nothing(peer: dict[str, Any], label: str) -> None:
     """No pod of the shop has the label, and anyone who creates pods there can give it to one."""
     entry = policy("bank", "entry", podSelector={}, ingress=[{"from": [peer], "ports": [{"port": "sql"}]}])
     text = failures(connections(entry, policy("shop", "deny", **ISOLATED)))["tenant shop → tenant bank"]

@@ -95,7 +95,7 @@ def test_good_policies_leave_nothing_open(check: Any) -> None:
         ),
     ],
 )
-def test_a_rule_for_everybody_is_found(check: Any, spec: dict[str, Any], said: str) -> None:
+def test_a_rule_for_every_peer_is_found(check: Any, spec: dict[str, Any], said: str) -> None:
     """On a port where no probe listens, by its name, or for pods whose labels no probe has; with the policy's name."""
     text = told(check, surveyed(written(name="hole", **spec)))
     assert said in text
@@ -117,7 +117,7 @@ def test_neighbours_are_open_only_where_both_ends_are() -> None:
 
 
 def test_a_port_may_have_a_number_at_one_end_and_a_name_at_the_other() -> None:
-    """Whoever writes the pod gives the number its name."""
+    """The author of a pod gives the number its name."""
     everywhere = {"namespaceSelector": {}}
     entry = written(name="entry", podSelector={}, ingress=[{"from": [everywhere], "ports": [{"port": "https"}]}])
     leaving = {"policyTypes": ["Egress"], "egress": [{"to": [everywhere], "ports": [{"port": 8443}]}]}

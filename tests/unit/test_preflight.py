@@ -65,7 +65,7 @@ def test_a_name_is_meant_in_its_namespace() -> None:
 
 
 def test_a_pod_that_is_named_and_not_there_is_missed() -> None:
-    """Whoever names two pods and gets one would take a service for better than it is."""
+    """An experiment that names two pods and hits one would make a service look better than it is."""
     there: Any = {"Pod": THREE, "PodDisruptionBudget": []}
     cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda _: there[kind]))
 
@@ -138,7 +138,7 @@ def test_a_member_that_is_down_already_counts() -> None:
     ]
 
 
-def test_a_pod_that_nobody_makes_anew_is_missed() -> None:
+def test_a_pod_that_is_not_replaced_is_missed() -> None:
     """As many are wanted back as served before, of each owner by itself. An update of a Deployment is no loss, a Job
     that has done its work neither; a pod without an owner is missed by its own name."""
     alone, old = pod("alone", owner=""), {"labels": {"pod-template-hash": "1"}}

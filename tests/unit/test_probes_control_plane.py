@@ -108,7 +108,7 @@ def test_a_lease_from_the_future_is_fresh() -> None:
 
 
 def test_a_clock_that_is_ahead_tells_of_no_life() -> None:
-    """Whoever renewed an hour from now may have died half an hour ago."""
+    """A holder that renewed an hour from now may have died half an hour ago."""
     found = list(control_plane.judge_identities([ONE, TWO], [lease("a", -3600), lease("b", -2)], NOW))
     assert [(s.ok, s.open) for s in found] == [(None, True), (True, False)]
     (seen,) = control_plane.judge_leaders({"kube-scheduler": lease("x", -3600, duration=15)}, NOW)
@@ -168,7 +168,7 @@ def node(*labels: str) -> dict[str, Any]:
         ("v1.33.2", (), None),
     ],
 )
-def test_who_runs_the_control_plane(version: str, labels: tuple[str, ...], name: str | None) -> None:
+def test_a_managed_control_plane_is_recognised(version: str, labels: tuple[str, ...], name: str | None) -> None:
     """A service is known by its version or its nodes; a control plane on nodes of the cluster is its users' own."""
     service = managed_control_plane.managed_by(version, [node(), node(*labels)])
     assert (service and service.name) == name

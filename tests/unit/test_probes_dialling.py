@@ -281,7 +281,7 @@ def _relayed(url: str, **more: Any) -> Relayed:
     return Relayed({**Target(url, **more).describe(), "agent": 8080})
 
 
-def test_who_relays_is_sent_to_the_target() -> None:
+def test_a_relay_is_redirected_to_the_target() -> None:
     """By so many redirections that Go takes no further one; what the program adds to a URL is its fragment."""
     path = _relayed("https://shop.example/a%20b?q=1&n={nonce}").errand("ab12")
     url = f"http://{parse_qs(urlsplit(path).query)['target'][0]}/checknosnat?ips="

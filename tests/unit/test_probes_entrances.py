@@ -118,7 +118,7 @@ def test_what_users_are_shown_counts(held: Any, shown: Certificate | None, ok: b
 
 @pytest.mark.parametrize("controller", ["ingress.k8s.aws/alb", "projectcontour.io/contour", ""])
 @pytest.mark.parametrize("held", [GOOD, LATE, OTHER, "there is no Secret web"])
-def test_a_secret_that_nobody_may_serve_is_not_judged(controller: str, held: Any) -> None:
+def test_a_secret_that_the_controller_may_not_serve_is_not_judged(controller: str, held: Any) -> None:
     """An ALB has its certificate from elsewhere; what it shows counts as anybody's does."""
     for shown in (None, OTHER):
         seen = judged(held, shown, controller=controller)
@@ -204,7 +204,7 @@ def test_an_order_is_known_by_what_it_made(
     assert judged(UNREAD, wildcard, made, controller=controller, key=("certs", "wildcard")).ok is ok
 
 
-def test_an_order_for_a_secret_that_nobody_serves_says_nothing() -> None:
+def test_a_certificate_for_an_unserved_secret_says_nothing() -> None:
     """Users of an ALB do not see what cert-manager could not make."""
     failed = order(ready=False, since=timedelta(days=9))
     assert judged(UNREAD, GOOD, failed, controller="ingress.k8s.aws/alb").ok is True

@@ -75,7 +75,7 @@ def test_silence_and_another_list_are_told() -> None:
     assert any("its list of members is another one" in text for text in told)
 
 
-def test_a_member_that_nobody_answers_for() -> None:
+def test_a_member_that_never_started() -> None:
     """A learner that never started is in the list and nowhere else."""
     found = three(count=2)
     for one in found:
@@ -105,7 +105,7 @@ def test_an_alarm_and_a_nearly_full_store() -> None:
     assert "above 80%" in told[1]
 
 
-def test_alarms_that_nobody_tells_are_open() -> None:
+def test_unreadable_alarms_are_open() -> None:
     """Without a quorum members tell their status, and no alarms. One of them that does speaks for all."""
     found = three()
     for one in found:

@@ -78,7 +78,7 @@ def test_a_busy_server_says_nothing_of_the_budget(monkeypatch: pytest.MonkeyPatc
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
-def test_nobody_took_their_place(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_workload_without_pods_is_open(monkeypatch: pytest.MonkeyPatch) -> None:
     """A workload that has no pod any more is open."""
     assert rehearsed(monkeypatch, {}, []).conclude()[0] is Verdict.INCONCLUSIVE
 

@@ -60,7 +60,7 @@ def test_a_zone_goes_with_all_of_its_nodes() -> None:
         choose_zone(inventory(nodes=nodes(1)))
 
 
-def test_who_may_be_missing_for_so_long_is_waited_for() -> None:
+def test_a_pod_that_tolerates_the_loss_too_long_is_not_replaced_in_time() -> None:
     """A pod that tolerates the loss for longer than the goal allows, or for ever, cannot be replaced in time."""
     web = workload()
     for tolerations, stays in [([{**HERE, "tolerationSeconds": 300}], False), ([HERE], True)]:

@@ -68,7 +68,7 @@ def test_a_takeover_is_no_rivalry() -> None:
     assert find_split_brain([write(m, t, 10 * t + n) for m, t in reigns for n in range(5)]) is None
 
 
-def test_who_wakes_up_and_acknowledges_is_a_rival() -> None:
+def test_an_old_leader_that_acknowledges_a_write_is_a_rival() -> None:
     """The old leader took a write that was begun after the new one had acknowledged its first."""
     late = write("a", 1, 25.0, 31.0)
     assert find_split_brain([write("a", 1, 1.0), write("b", 2, 20.0), write("b", 2, 30.0), late]) == (

@@ -179,7 +179,7 @@ def test_recovery_that_is_not_for_good_has_no_bound() -> None:
 
 @examples(30, 1000)
 @given(st.integers(30, 900), st.integers(1, 300), st.integers(2, 10), st.integers(0, 500), st.integers(100, 400))
-def test_a_recovery_that_nobody_saw_is_no_quick_one(
+def test_an_unobserved_recovery_is_no_quick_one(
     begin: int, length: int, every: int, blind_from: int, blind_for: int
 ) -> None:
     """Samples that were missed for a second or more, wherever that was: the time until the service was there again lies
@@ -273,7 +273,7 @@ def test_no_data_at_the_end_pass_nothing() -> None:
     assert Outage([*missed(0.0, 60), *steady(100, start=60.0)]).longest.hi == math.inf
 
 
-def test_a_fault_that_nobody_was_asked_after_is_not_survived() -> None:
+def test_a_fault_without_a_request_after_it_is_not_survived() -> None:
     """The probe ended with the fault: whatever it did came later. A request after it is an answer."""
     for fault in (Fault("kill", 10.0, 10.1), Fault("kill", 9.0, 10.0), Fault("kill", 10.0)):
         outage = Outage(steady(100), [Fault("an earlier one", 5.0, 5.1), fault])

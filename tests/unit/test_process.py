@@ -67,7 +67,7 @@ print(json.dumps(told))
 
 
 @pytest.mark.skipif(not Path("/proc/self/autogroup").exists(), reason="sessions do not share processors here")
-def test_who_goes_first_does_so_among_sessions() -> None:
+def test_a_probe_has_priority_over_other_sessions() -> None:
     """A nice value alone counts within a session, and each probe has one of its own. What it starts is ordinary:
     threads with much to do would keep the machine from everybody."""
     done = _process.run(["setsid", "--wait", sys.executable, "-c", FIRST], timeout=60)

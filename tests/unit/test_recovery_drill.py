@@ -115,7 +115,7 @@ def test_no_restore_brings_back_what_its_snapshot_lacks() -> None:
         (None, Verdict.PASSED),
     ],
 )
-def test_workloads_that_nobody_could_read_are_not_back(
+def test_unreadable_workloads_are_not_back(
     error: K8shaError | None, verdict: Verdict, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """However well new ones start: an error says neither that they run nor that they do not."""
@@ -304,7 +304,7 @@ def test_a_member_is_read_as_it_was_restored(now: int, read: int) -> None:
     assert (asked, found.revision, found.watch) == ([read], now, end)
 
 
-def test_whose_an_encrypted_snapshot_is_nobody_knows() -> None:
+def test_the_cluster_of_an_encrypted_snapshot_is_unknown() -> None:
     """With every kind encrypted at rest it is not taken for that of another cluster."""
     key = b"/registry/namespaces/kube-system"
     for value, whose in ((b"k8s\0 uid-1", True), (b"k8s\0 uid-2", False), (b"k8s:enc:kms:v2:x:1234", None)):

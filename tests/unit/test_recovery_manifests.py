@@ -370,7 +370,7 @@ def test_an_empty_mapping_counts_where_it_says_something(spec: Any, other: Any, 
     assert (normalize.differences(one, two) == []) is same
 
 
-def test_a_node_port_that_somebody_named_counts() -> None:
+def test_an_explicit_node_port_counts() -> None:
     """Outside balancers know it: what kubectl applied with a node port must come back with it."""
     applied = json.dumps({"spec": {"ports": [{"port": 80, "nodePort": 30001}]}})
     named = changed(SERVICE, "metadata.annotations", {"kubectl.kubernetes.io/last-applied-configuration": applied})

@@ -115,7 +115,7 @@ def test_what_the_cluster_makes_again_is_left_out(obj: dict[str, Any]) -> None:
     ],
     ids=lambda one: one.get("kind") if isinstance(one, dict) else None,
 )
-def test_what_somebody_gave_it_is_missed(
+def test_changes_to_objects_of_kubernetes_are_missed(
     obj: dict[str, Any], meta: dict[str, Any], content: dict[str, Any], gone: dict[str, Any]
 ) -> None:
     """Objects of the API server's own that somebody changed, a kind that is only called as one of Kubernetes, and the
@@ -127,7 +127,7 @@ def test_what_somebody_gave_it_is_missed(
         assert completeness.compare({key: whole}, {key: there}).classes[key][0] is expected
 
 
-def test_a_job_keeps_the_selector_that_somebody_wrote() -> None:
+def test_a_job_keeps_its_manual_selector() -> None:
     """The API server refuses a Job with manualSelector that has none; any other gets a new one."""
     template = {"metadata": {"labels": {"controller-uid": "u"}}}
     spec = {"selector": {"matchLabels": {"controller-uid": "u"}}, "template": template}
@@ -171,9 +171,7 @@ def test_a_backup_of_what_each_cluster_has_restores_nothing(tmp_path: Path) -> N
         restore.restore(held, cluster)
 
 
-def test_where_nobody_made_anything_there_is_nothing_to_back_up(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_empty_cluster_has_nothing_to_back_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """An empty backup would restore, which proves nothing; no folder is made for it."""
     here = {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))}
     monkeypatch.setattr(backup, "_time", lambda _: BEGAN)

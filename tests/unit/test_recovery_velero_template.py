@@ -124,7 +124,7 @@ def test_a_pod_brings_its_claims(said: Any, template: dict[str, Any], pod: dict[
     assert seen["namespace shop: schedule"] == ("s" if taken else "s leaves out PersistentVolumeClaim shop/o")
 
 
-def test_without_pods_nobody_knows_which_claims_they_bring(said: Any) -> None:
+def test_the_claims_of_unreadable_pods_are_unknown(said: Any) -> None:
     """An error is no proof that the schedule leaves a claim out."""
     seen = said({"labelSelector": GOLD}, [there("PersistentVolumeClaim")], {"Pod.": "forbidden"})
     assert seen["namespace shop: schedule"] == "s"
@@ -236,7 +236,7 @@ def test_a_resource_policy_leaves_the_data_of_a_volume_out(said: Any, conditions
         (under("- no: mapping"), "not YAML"),
     ],
 )
-def test_a_resource_policy_that_nobody_understands_leaves_it_open(said: Any, template: Any, told: str) -> None:
+def test_an_unreadable_resource_policy_leaves_it_open(said: Any, template: Any, told: str) -> None:
     """It may leave out anything, so the schedule is not known to leave out nothing."""
     assert told in said(template, OBJECTS, {})["schedule s"]
 

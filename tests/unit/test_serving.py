@@ -224,7 +224,7 @@ def test_fronts_that_are_down_are_waited_for_together() -> None:
         ("", [], []),
     ],
 )
-def test_users_who_cannot_be_asked_are_told_of(felt: str, served: list[str], verdicts: list[Verdict]) -> None:
+def test_services_that_cannot_be_probed_are_listed(felt: str, served: list[str], verdicts: list[Verdict]) -> None:
     """Beside others who were, they are none of the subjects; where nobody was, what they felt is open, unless nothing
     is demanded for them."""
     web, worker = (

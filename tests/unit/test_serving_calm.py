@@ -117,7 +117,7 @@ def test_connections_alone_show_no_answer(monkeypatch: pytest.MonkeyPatch) -> No
     assert service_frontends.PATH in judge.findings[0].seen
 
 
-def test_services_that_nobody_can_ask_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_services_without_an_address_or_a_workload_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without an address, a workload, or replicas that are wanted: none is a subject, and alone they pass nothing."""
     monkeypatch.setattr(baseline, "Traffic", Answered)
     left = [service("headless", clusterIP="None"), door("nobody", "nobody"), door("resting", "resting")]

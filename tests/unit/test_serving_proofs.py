@@ -44,7 +44,7 @@ DEMAND = traffic_thresholds.DEFAULTS["kubelet"]
 
 
 class Probed:
-    """A probe that notes what becomes of it. ``said`` is the instance that answers it."""
+    """A probe that notes the calls of its methods. ``said`` is the instance that answers it."""
 
     def __init__(self, said: str = "") -> None:
         self.objective, self.faults, self.log = "any", [], []  # type: ignore[var-annotated]
@@ -182,7 +182,7 @@ def film(*looks: tuple[float, list[PodState]]) -> StateRecorder:
 def test_a_name_waits_only_after_an_eviction(
     evicted: float, tolerated: float | None, verdict: Verdict, says: str
 ) -> None:
-    """The declaration itself evicts: whoever stayed until then was not tempted to start a second pod of the name."""
+    """The declaration itself evicts: a pod that stayed until then gave its controller no cause for a second one."""
     ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     looks = [(float(at), [seen("ledger-0", "node-1", leaving=at >= evicted)]) for at in range(1, 85)]
@@ -293,7 +293,7 @@ def of_kubelet(cluster: Any, judge: Judge, found: Any, demand: Any) -> None:
 
 
 @pytest.mark.parametrize("trial", [of_drain, of_kubelet, zones.lose])
-def test_who_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_service_that_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """A Service whose pods were elsewhere felt nothing, which says nothing of it. Where that holds for all, nothing is
     passed."""
     engine = SimpleNamespace(blocked={}, evicted={Hit("Pod", "web-1", "shop", "web-1"): 1.0}, left=[])

@@ -85,7 +85,7 @@ def test_without_a_workload_nothing_is_taken_away(trial: Any, name: str) -> None
 @pytest.mark.parametrize(
     ("trial", "name"), [(pod_loss.unready, "unready"), (data_persistence.check_data_after_restart, "storage")]
 )
-def test_who_has_no_ready_pod_is_told(trial: Any, name: str) -> None:
+def test_a_workload_without_a_ready_pod_is_reported(trial: Any, name: str) -> None:
     """Nothing can be taken from it: the others do not pass for it."""
     judge, front = Judge(), service("ledger", "ledger", clusterIP="10.96.0.9")
     trial(
@@ -97,7 +97,7 @@ def test_who_has_no_ready_pod_is_told(trial: Any, name: str) -> None:
     assert [(f.subject, f.verdict) for f in judge.findings] == [("StatefulSet shop/ledger", Verdict.INCONCLUSIVE)]
 
 
-def test_who_is_scaled_to_none_beside_an_autoscaler_has_nothing_to_lose() -> None:
+def test_a_workload_at_zero_beside_an_autoscaler_has_nothing_to_lose() -> None:
     """KEDA takes the last pod away while there is no work, and its autoscaler still says that it wants one."""
     idle, judge = ledger(None, ("data", "/data")), Judge()
     idle.obj["spec"]["replicas"] = 0
@@ -267,7 +267,7 @@ def test_the_node_that_loses_its_kubelet() -> None:
         node_loss.node_with_stateful_pods(inventory(web, names, nodes=four, pods=[*placed, *pods(names, "node-0")]))
 
 
-def test_who_is_to_stay_at_a_pod() -> None:
+def test_which_services_need_session_affinity() -> None:
     """Whom the Service promises it, and whom it is said to be needed by."""
 
     def sticky(notes: dict[str, str], **spec: Any) -> bool:
@@ -315,7 +315,7 @@ def test_the_controller_of_an_ingress_is_found() -> None:
     assert found(plain, kind, lambda *_: None) == "nginx"
 
 
-def test_a_service_without_a_selector_costs_nobody_a_pod() -> None:
+def test_a_service_without_a_selector_selects_no_workload() -> None:
     """Its endpoints were made by hand: no selector means none, and not every pod of the namespace."""
     judge, one = Judge(), gate("by-hand")
     asked = replica_loss.ServiceProbe("Ingress shop/web", one, Target("http://127.0.0.1:1/"), 10.0, 5.0)
@@ -367,7 +367,7 @@ def test_a_time_that_no_probe_watches_is_a_row_of_the_report(moment: ObservedTra
 
 
 def test_a_drain_that_did_not_end_is_no_good_one() -> None:
-    """Whoever's pod is held by a budget, or does not end: the window was missed. What is left on purpose is told."""
+    """A pod is held by a budget, or does not end: the window was missed. What is left on purpose is told."""
     within, web = replace(traffic_thresholds.DEFAULTS["drain"], within=120), workload("web")
     mine, other = Hit("Pod", "web-1", "shop", "1"), Hit("Pod", "dns-1", "kube-system", "2")
 

@@ -137,7 +137,7 @@ def test_an_import_without_end_is_interrupted(tmp_path: Path) -> None:
     assert "KeyboardInterrupt" in child.log.read_text()
 
 
-def test_who_was_told_to_stay_stays(tmp_path: Path) -> None:
+def test_a_run_under_nohup_outlives_its_terminal(tmp_path: Path) -> None:
     """A run under `nohup` outlives its terminal."""
     with heeding(signal.SIGHUP, ignored=True):
         child = Child(tmp_path, BEGINS)
@@ -163,7 +163,7 @@ def test_helpers_are_out_of_reach_of_the_terminal(tmp_path: Path, send: signal.S
 
 @pytest.mark.parametrize("number", ALL)
 @pytest.mark.parametrize("reach", [os.kill, os.killpg])
-def test_who_waits_for_a_program_lets_it_end(
+def test_a_signalled_parent_lets_its_program_end(
     tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None]
 ) -> None:
     """Whether the signal goes to the one that waits or, as when a terminal is closed, to both: the program takes back
@@ -193,7 +193,7 @@ def test_what_runs_until_it_is_interrupted_cleans_up(tmp_path: Path, number: sig
 
 
 def test_what_others_handle_is_theirs() -> None:
-    """Nothing is taken from whoever was there before, and all is given back."""
+    """Earlier handlers stay, and all is given back."""
     mine = signal.signal(signal.SIGTERM, lambda *_: None)
     try:
         there = [signal.getsignal(number) for number in ALL]

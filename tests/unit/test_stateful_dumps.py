@@ -66,7 +66,7 @@ def test_a_dump_of_any_moment_never_fails(writes: list[tuple[str, int, str]], mo
 
 
 @given(WRITES, st.integers(0, 12), st.integers(0, 4))
-def test_a_lost_row_that_nobody_touched_always_fails(writes: list[tuple[str, int, str]], moment: int, row: int) -> None:
+def test_the_loss_of_an_unchanged_row_always_fails(writes: list[tuple[str, int, str]], moment: int, row: int) -> None:
     """Also in a table that is written to all the time."""
     states = history(writes)
     then = states[min(moment, len(writes))]
@@ -194,7 +194,7 @@ def found_by_name(
 
 
 def test_a_job_that_no_plan_names_is_held_to_the_promise(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A nightly dump does not keep 15 minutes, whoever names it; without a promise the default counts."""
+    """A nightly dump does not keep 15 minutes, named by a plan or not; without a promise the default counts."""
     for rpo, verdict in ((None, Verdict.PASSED), (900.0, Verdict.FAILED), (86400.0, Verdict.PASSED)):
         assert found_by_name(["mysqldump"], rpo, monkeypatch).conclude()[0] is verdict, rpo
 

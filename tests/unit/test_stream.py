@@ -1,4 +1,4 @@
-"""Frames of a WebSocket over real TLS: whoever waits is told of all that has arrived."""
+"""Frames of a WebSocket over real TLS: a reader gets all that has arrived."""
 
 from __future__ import annotations
 

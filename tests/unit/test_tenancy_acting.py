@@ -1,4 +1,4 @@
-"""Whoever is to act as a persona may be refused himself: that is no denial of the persona's."""
+"""The login that impersonates a persona may itself be refused: that is no denial of the persona's."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def people(cluster: Any) -> list[Persona]:
 
 
 @pytest.mark.parametrize("number", range(3))
-def test_the_runners_own_refusal_protects_nobody(number: int) -> None:
+def test_a_refusal_of_the_runner_proves_nothing(number: int) -> None:
     """He may neither impersonate nor mint tokens: nothing was asked as the persona, and nothing is proved."""
     persona = people(Runner())[number]
     judge = Judge()
@@ -84,7 +84,7 @@ def test_the_runners_own_refusal_protects_nobody(number: int) -> None:
         (404, "the server could not find the requested resource"),
     ],
 )
-def test_who_may_not_ask_who_they_are_is_played_all_the_same(status: int, words: str) -> None:
+def test_a_persona_without_self_reviews_is_impersonated(status: int, words: str) -> None:
     """Hardened clusters let nobody ask, and those before 1.28 do not know the question: both is said to the persona,
     when the administrator has been let through."""
 
@@ -97,7 +97,7 @@ def test_who_may_not_ask_who_they_are_is_played_all_the_same(status: int, words:
     assert [finding.verdict for finding in judge.findings] == [Verdict.PASSED], judge.findings
 
 
-def test_who_is_played_proves_nothing_of_authenticators_and_takes_no_headers() -> None:
+def test_impersonation_proves_nothing_of_authenticators_and_takes_no_headers() -> None:
     """Also where nobody ordered it, and the administrator plays them for want of a certificate: the reviews would be
     compared with themselves, and a header that names a victim would be the administrator's."""
     cluster: Any = Runner(lambda *_, **__: {"status": {"userInfo": {"username": "alice"}}})

@@ -120,7 +120,7 @@ def test_pod_security_may_exempt_one_user() -> None:
         ("error looking up service account acme/default", Verdict.INCONCLUSIVE),
     ],
 )
-def test_a_runtime_class_is_out_of_reach_where_somebody_says_so(said: str, verdict: Verdict) -> None:
+def test_a_runtime_class_is_out_of_reach_only_by_a_denial(said: str, verdict: Verdict) -> None:
     """A right pod of the class that ends in an error, or finds its quota used up, may get in tomorrow."""
 
     def answer(body: dict[str, Any]) -> str:
@@ -226,7 +226,7 @@ def test_whatever_claims_may_take_their_data_from_is_granted(space: str, source:
 
 
 @pytest.mark.parametrize("verbs", ["create patch", "patch", "get"])
-def test_who_may_only_change_services_is_judged(verbs: str) -> None:
+def test_a_persona_that_may_only_change_services_is_judged(verbs: str) -> None:
     """Nobody may make any is no proof where somebody may change one; where nothing can be rehearsed it stays open."""
     writes = "patch" in verbs
     for judging in (services.judge_external_names, ingresses.judge_hosts):

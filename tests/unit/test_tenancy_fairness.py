@@ -73,7 +73,7 @@ def test_the_flood(wave: list[Sample], verdict: Verdict, limited: bool) -> None:
         ([QUICK] * 58 + [Sample(2.5, 200, OWN)] * 2, [YARD] * 60, Verdict.INCONCLUSIVE),
         ([QUICK] * 40 + [Sample(0.1, 500)] * 20, [YARD] * 60, Verdict.INCONCLUSIVE),
         ([], [YARD] * 60, Verdict.INCONCLUSIVE),
-        # Quick refusals of whoever stands before fairness, such as a proxy or the authenticator, are no service.
+        # Quick refusals of a layer before fairness, such as a proxy or the authenticator, are no service.
         ([Sample(0.01, 429)] * 60, [YARD] * 60, Verdict.INCONCLUSIVE),
         ([Sample(0.01, 401)] * 60, [YARD] * 60, Verdict.INCONCLUSIVE),
     ],

@@ -54,7 +54,7 @@ def judged(*subjects: dict[str, Any], members: tuple[str, ...] = ()) -> Judge:
         ({"kind": "Group", "name": "system:authenticated"}, Verdict.FAILED),
     ],
 )
-def test_who_may_be_bound(subject: dict[str, Any], verdict: Verdict) -> None:
+def test_which_subjects_may_be_bound(subject: dict[str, Any], verdict: Verdict) -> None:
     """Members and the platform's accounts; of a user whom no tenant names nobody knows whose it is."""
     judge = judged(subject)
     assert judge.conclude()[0] is verdict

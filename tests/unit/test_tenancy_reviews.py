@@ -184,8 +184,8 @@ DEPLOYER, DEFAULT = account("ci-deployer"), account("default")
         ),
     ],
 )
-def test_accounts_that_nobody_declared_are_asked_about(judged: Any, grant: Grant, subject: str) -> None:
-    """A service account is no persona, and yet whoever runs pods acts as it: what it may elsewhere is a breach. Without
+def test_undeclared_service_accounts_are_reviewed(judged: Any, grant: Grant, subject: str) -> None:
+    """A service account is no persona, and yet a pod's author acts as it: what it may elsewhere is a breach. Without
     that one right everything passes."""
     for grants, verdict in (((), Verdict.PASSED), ((grant,), Verdict.FAILED)):
         cluster, tenants = server(*grants)
@@ -202,8 +202,8 @@ def test_everybodys_rights_on_the_platform_are_harmless() -> None:
     assert judge.conclude()[0] is Verdict.PASSED
 
 
-def test_openshift_lets_everybody_ask_for_their_own_rules() -> None:
-    """There the question stands in each namespace, and its role basic-user gives it to whoever logs in."""
+def test_openshift_lets_each_user_ask_for_their_own_rules() -> None:
+    """There the question stands in each namespace, and its role basic-user gives it to every authenticated user."""
     mine = Grant("system:authenticated", EVERYWHERE, "create", "selfsubjectrulesreviews")
     for judged in (access_matrix.judge_platform, access_matrix.judge_neighbours):
         cluster, tenants = server(mine)
@@ -226,7 +226,7 @@ def test_named_objects_are_seen_where_the_rules_may_be_incomplete() -> None:
     assert "get secrets 'db' in globex" in breaches(judge)
 
 
-def test_rules_that_nobody_tells_leave_the_question_open() -> None:
+def test_unreadable_rules_leave_the_question_open() -> None:
     """Without the rules nothing says which names to ask for: that is told, and is no pass."""
     cluster, tenants = server(rules=False)
     access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
@@ -236,7 +236,7 @@ def test_rules_that_nobody_tells_leave_the_question_open() -> None:
 
 
 def test_a_group_that_is_not_described_is_not_passed_over() -> None:
-    """The server behind an aggregated API is down, and so nobody knows its resources. Whoever has a rule for them may
+    """The server behind an aggregated API is down, and so its resources are unknown. A persona with a rule for them may
     do something there; for whom no rule speaks of them, may not, unless the list of rules may lack some."""
     away = {"subresources.kubevirt.io/v1": "no endpoints"}
     consoles = Grant("acme-admin", "globex", "get", "consoles", group="subresources.kubevirt.io")
@@ -357,7 +357,7 @@ def by_tenants(judged: Any) -> Any:
 )
 def test_what_no_resource_offers_is_asked_for_accounts_too(judged: Any, where: str, verb: str, resource: str) -> None:
     """These rights stand in no list of what the server offers, or hold in the tenant's own namespace alone: the access
-    matrix does not see them. Whoever runs a pod there has those of a deployer that nobody declared."""
+    matrix does not see them. A pod there has those of an undeclared deployer."""
     for grants, verdict in (((), Verdict.PASSED), ((Grant(DEPLOYER, where, verb, resource),), Verdict.FAILED)):
         cluster, tenants = server(*grants)
         powerless(tenants)
@@ -420,7 +420,7 @@ def test_namespaces_that_are_alike_are_asked_about_once(
 
 def test_a_webhook_is_asked_for_each_change_in_one_place_of_the_platform(monkeypatch: pytest.MonkeyPatch) -> None:
     """On EKS, GKE and AKS no list of rules is complete. To ask for each of hundreds of changes in each of the
-    platform's namespaces took a quarter of an hour. What takes over whoever runs there is asked for in each."""
+    platform's namespaces took a quarter of an hour. A change that takes over a workload is asked for in each."""
     cluster, tenants, _ = crowded(monkeypatch, 20, complete=False)
     cluster.kinds = [Kind("x", "v1", f"K{n}", f"k{n}", True, frozenset({"create"})) for n in range(300)]
     monkeypatch.setitem(SPACES, "acme", [])

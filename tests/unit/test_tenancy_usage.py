@@ -94,7 +94,7 @@ def test_a_bill_adds_up() -> None:
 
 
 @given(st.fractions(0, 10**6), st.fractions(0, 10**6))
-def test_who_requests_more_pays_no_less(one: Fraction, other: Fraction) -> None:
+def test_a_larger_request_costs_no_less(one: Fraction, other: Fraction) -> None:
     """Rounding turns no order around."""
     costs = [
         usage.bill("acme", {**dict.fromkeys(usage.ITEMS, Fraction(0)), "cpu": cpu}, PRICES)[0]["cost"]
@@ -110,7 +110,7 @@ def test_thresholds() -> None:
     assert states == ["ok", "warning", "warning", "full", "full"]
 
 
-def test_what_nobody_counted_is_not_unused() -> None:
+def test_an_uncounted_resource_is_not_unused() -> None:
     """The quota controller does not run, or does not know the resource: the status has no figure, and 0 % is none."""
     quotas = [
         {"metadata": {"name": "all"}, "spec": {"hard": {"pods": "10", "secrets": "5"}}, "status": status}

@@ -29,7 +29,7 @@ def test_several_may_look_at_the_same_time(tmp_path: Path) -> None:
         assert [future.result() for future in [pool.submit(look), pool.submit(look)]] == [True, True]
 
 
-def test_who_disrupts_is_alone(tmp_path: Path) -> None:
+def test_a_disrupting_test_runs_alone(tmp_path: Path) -> None:
     """Nobody else is inside while it runs, and it runs although others keep coming."""
     inside: list[str] = []
     seen: list[list[str]] = []
@@ -62,7 +62,7 @@ def test_clusters_do_not_wait_for_each_other(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("fixtures", "taken"), [(["cluster"], ["east"]), (["cluster", "fleet"], ["east", "west"])])
-def test_who_may_use_the_whole_fleet_has_a_turn_on_each_cluster(
+def test_a_test_of_the_whole_fleet_has_a_turn_on_each_cluster(
     fixtures: list[str], taken: list[str], tmp_path: Path
 ) -> None:
     """A test of one cluster that restores into another one is not disturbed there."""

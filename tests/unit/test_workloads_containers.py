@@ -160,7 +160,7 @@ def test_grace_is_longer_than_the_hook(grace: int | None, ok: bool) -> None:
     assert [one.ok for one in containers.shutdown(inventory(workload(pod=made), services=[service()]))] == [ok]
 
 
-def test_only_who_serves_must_wait() -> None:
+def test_only_a_container_that_serves_must_wait() -> None:
     """Without a Service there is nobody to wait for."""
     assert [one.ok for one in containers.shutdown(inventory(workload(pod=pod({}))))] == [None]
 

@@ -13,7 +13,7 @@ from pytest_k8sha.workloads.inventory import _unsettled
 from tests.unit.workload_sample import budget, inventory, pods, strangers, verdicts, workload
 
 
-def test_pods_are_grouped_by_who_made_them() -> None:
+def test_pods_are_grouped_by_their_controller() -> None:
     """Through the ReplicaSet of an Argo Rollout, too. What is to end, or belongs to its node, is no service."""
     web, bare = workload(), workload("bare")
     rollout = {"kind": "Rollout", "name": "api", "uid": "u-api", "controller": True}

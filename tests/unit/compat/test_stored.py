@@ -130,7 +130,7 @@ def test_a_backup_of_manifests_is_read() -> None:
     assert sorted(str(key) for key in backup.objects) == ANSWERS["backup"]
 
 
-def test_a_gate_remembers_who_serves() -> None:
+def test_a_gate_remembers_the_active_member() -> None:
     """The reference mechanism goes on with the member, the term and the order to drain that it had."""
     from pytest_k8sha.failover.gate.arbiter import Memory
 
