@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from dataclasses import dataclass, field
 from email.utils import parsedate_to_datetime
 from fractions import Fraction
@@ -265,14 +266,26 @@ def _nodes(cluster: Cluster, clock: _clock.Deadline, status: ClusterStatus) -> N
             capacity[resource] = capacity.get(resource, Fraction()) + parse(
                 (node_status.get("allocatable") or {}).get(resource, "0")
             )
+    requests = Counter(
+        request
+        for pod in _unfinished_pods(cluster, clock)
+        for container in pod["spec"].get("containers") or []
+        for request in ((container.get("resources") or {}).get("requests") or {}).items()
+    )
     used: dict[str, Fraction] = {}
-    for pod in _items(cluster, clock, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed"):
-        for container in pod["spec"].get("containers") or []:
-            for resource, text in ((container.get("resources") or {}).get("requests") or {}).items():
-                used[resource] = used.get(resource, Fraction()) + parse(text)
+    for (resource, text), count in requests.items():
+        used[resource] = used.get(resource, Fraction()) + count * parse(text)
     status.share = {
         resource: float(used.get(resource, Fraction()) / total) for resource, total in capacity.items() if total
     }
+
+
+def _unfinished_pods(cluster: Cluster, clock: _clock.Deadline) -> Iterator[Object]:
+    """A run that only reads the cluster does not list its pods a second time."""
+    pods = cluster.snapshot.cached("v1", "Pod") if cluster.only_read else None
+    if pods is None:
+        return _items(cluster, clock, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed")
+    return (pod for pod in pods if (pod.get("status") or {}).get("phase") not in {"Succeeded", "Failed"})
 
 
 def _balancers(cluster: Cluster, clock: _clock.Deadline, status: ClusterStatus) -> None:

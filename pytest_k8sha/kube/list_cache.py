@@ -7,6 +7,7 @@ import threading
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from pytest_k8sha import _gc
 from pytest_k8sha.errors import ApiError
 from pytest_k8sha.model import Impact
 
@@ -35,12 +36,17 @@ class Snapshot:
         with self._lock:
             key = (api_version, kind)
             if key not in self._lists:
-                by_namespace = {"": self.client.resource(api_version, kind).list(each_page=_share_equal_parts)}
+                with _gc.paused():
+                    by_namespace = {"": self.client.resource(api_version, kind).list(each_page=_share_equal_parts)}
                 for item in by_namespace[""]:
                     if name := item["metadata"].get("namespace"):
                         by_namespace.setdefault(name, []).append(item)
                 self._lists[key] = by_namespace
             return self._lists[key].get(namespace, [])
+
+    def cached(self, api_version: str, kind: str) -> Objects | None:
+        """What `list` has kept of a kind, or None. It sends no request, and waits for none."""
+        return self._lists.get((api_version, kind), {}).get("")
 
     @property
     def read_only(self) -> bool:
@@ -76,13 +82,13 @@ class Snapshot:
 def _share_equal_parts(page: Objects) -> None:
     """Makes equal parts of the objects of a long page one object in memory: the pods of a workload hardly differ."""
     parts: dict[bytes, Any] = {}
-
-    def share(parent: Any) -> None:
-        for key, value in parent.items() if type(parent) is dict else enumerate(parent):
-            # Version 2 writes equal values alike, and tells 1 from True.
-            parent[key] = parts.setdefault(marshal.dumps(value, 2), value)
-            if parent[key] is value and type(value) in {dict, list}:
-                share(value)
-
     for item in page if len(page) >= 100 else ():
-        share(item)
+        _share(item, parts)
+
+
+def _share(parent: Any, parts: dict[bytes, Any]) -> None:
+    for key, value in parent.items() if type(parent) is dict else enumerate(parent):
+        # Version 2 writes equal values alike, and tells 1 from True.
+        parent[key] = parts.setdefault(marshal.dumps(value, 2), value)
+        if parent[key] is value and type(value) in {dict, list}:
+            _share(value, parts)

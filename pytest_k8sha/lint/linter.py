@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import gc
-from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
+from pytest_k8sha import _gc
 from pytest_k8sha.chaos.lint import linter
 from pytest_k8sha.chaos.lint.finding import Finding
 from pytest_k8sha.lint import fixes, objects, rules
@@ -53,19 +52,7 @@ class Result(linter.Result):
         return [every[id_] for id_ in sorted(every)]
 
 
-@contextmanager
-def _without_collection() -> Iterator[None]:
-    """Python's search for cycles takes a quarter of the time on large inputs, whose trees have no cycles."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
-
-
-@_without_collection()
+@_gc.paused()
 def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     """Judges the manifests of all texts together. ``namespace`` is that of the objects that name none, by default the
     one that the others name. ``strict`` makes every warning an error."""

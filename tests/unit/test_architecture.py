@@ -27,6 +27,7 @@ LAYERS = [
         "_wait",
         "_lambda",
         "_lazy",
+        "_gc",
         "_process",
         "_signals",
         "_files",

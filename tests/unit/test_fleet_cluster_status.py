@@ -67,3 +67,21 @@ def test_what_fails_is_known_though_more_may_not_be_read(tmp_path: Path) -> None
     found = seen(tmp_path, {"/api/v1/namespaces/kube-system": (200, UID), "/readyz": (500, ready)})
     assert found.failing == ("readyz: etcd",)
     assert "health" in found.unread
+
+
+def test_pods_that_a_read_only_run_has_listed_are_not_listed_again(tmp_path: Path) -> None:
+    """The share of the nodes' CPUs comes from the run's list, without the pods that have ended."""
+    containers = [{"resources": {"requests": {"cpu": "500m"}}}]
+    phases = ("Running", "Pending", "Succeeded")
+    pods = [{"metadata": {"name": p}, "spec": {"containers": containers}, "status": {"phase": p}} for p in phases]
+    answers = {
+        "/api": (200, {"versions": ["v1"]}),
+        "/apis": (200, {"groups": []}),
+        "/api/v1": (200, {"resources": [{"name": "pods", "kind": "Pod", "namespaced": True, "verbs": ["list"]}]}),
+        "/api/v1/nodes": (200, {"items": [{"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}]}),
+        "/api/v1/pods": (200, {"items": pods}),
+    }
+    with asked(tmp_path, answers) as cluster:
+        cluster.snapshot.list("v1", "Pod")
+        del answers["/api/v1/pods"]
+        assert look(cluster, 20).share == {"cpu": 0.25}
