@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.kube.selectors import text
 from pytest_k8sha.workloads import shared_claims, unmanaged_pods
-from pytest_k8sha.workloads.model import ALONE, RuleResult, budget_selects, subject
+from pytest_k8sha.workloads.model import ALONE, RuleResult, budget_selects, require, subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -85,7 +85,8 @@ def coverage(inventory: Inventory) -> Iterator[RuleResult]:
 
 
 def satisfiable(inventory: Inventory) -> Iterator[RuleResult]:
-    """Each budget allows at least one eviction, and keeps at least one pod."""
+    """Each budget allows at least one eviction, and keeps at least one pod. Raises `NotEvaluated` without a budget."""
+    require(inventory.budgets, "PodDisruptionBudget")
     unmanaged = unmanaged_pods.groups(inventory)
     for budget in inventory.budgets:
         matched = inventory.selected_by(budget)

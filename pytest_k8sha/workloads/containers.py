@@ -72,11 +72,15 @@ def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
     recommends, or where they only open a TCP connection: the kernel accepts it however slow a dependency is. A workload
     that gets no requests is in no service.
     """
-    for workload in filter(inventory.gets_requests, inventory.workloads):
+    for workload in inventory.workloads:
+        if not inventory.gets_requests(workload):
+            yield RuleResult(str(workload), None, "it gets no requests")
+            continue
         for container in [*workload.containers, *workload.sidecars]:
             ready, live = container.get("readinessProbe"), container.get("livenessProbe")
             name = f"{workload} container {container.get('name')}"
             if not ready or not live:
+                yield RuleResult(name, None, "it does not have both probes (see AVL-PRB-001)")
                 continue
             ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
             identical = _handler(ready, ports) == _handler(live, ports)

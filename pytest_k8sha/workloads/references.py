@@ -25,6 +25,8 @@ def replicas(inventory: Inventory, least: int) -> Iterator[RuleResult]:
         minimum = inventory.wanted(workload)
         scaled = minimum != workload.replicas
         remedy = f"set the autoscaler's spec.minReplicas: {least}" if scaled else f"set spec.replicas: {least}"
+        if workload.kind == "Deployment" and minimum == 1 and not scaled and not inventory.gets_requests(workload):
+            remedy += ", or spec.strategy.type: Recreate for a worker that must not run twice"
         yield RuleResult(
             str(workload),
             ok=minimum >= least,

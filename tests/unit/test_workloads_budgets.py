@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pytest_k8sha.errors import NotEvaluated
 from pytest_k8sha.workloads import budgets
 from tests.unit.workload_sample import bad, budget, inventory, strangers, thing, verdicts, workload
 
@@ -172,3 +173,9 @@ def test_a_single_writer_is_not_told_to_run_twice() -> None:
     (result,) = budgets.rollout(inventory(workload(replicas=1, pod=pod, strategy={"type": "Recreate"})))
     assert result.remedy.startswith("replicate its data")
     assert "claim mysql" in result.remedy
+
+
+def test_a_cluster_without_budgets_is_not_inconclusive() -> None:
+    """AVL-PDB-001 has that finding; AVL-PDB-002 has nothing to judge."""
+    with pytest.raises(NotEvaluated, match="there is no PodDisruptionBudget"):
+        list(budgets.satisfiable(inventory(workload())))

@@ -112,8 +112,9 @@ def test_equal_tcp_probes_restart_nothing_for_a_slow_dependency() -> None:
 
 
 def test_containers_without_both_probes_are_not_compared() -> None:
-    """Nothing to compare is no subject; whether probes are there is another check's question."""
-    assert not list(containers.distinct_probes(inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]})))))
+    """The check is not evaluated for them, and not inconclusive; another check asks for the probes."""
+    (result,) = containers.distinct_probes(inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]}))))
+    assert (result.ok, result.open) == (None, False)
 
 
 @pytest.mark.parametrize(
@@ -174,7 +175,7 @@ def test_ports_for_metrics_alone_are_no_service() -> None:
     metrics = service(ports=[{"port": 9402, "targetPort": "http-metrics"}])
     observed = inventory(worker, services=[metrics])
     rules = (containers.probes, containers.shutdown, containers.distinct_probes, partial(references.replicas, least=2))
-    assert [result.ok for rule in rules for result in rule(observed)] == [None, None, None]
+    assert [result.ok for rule in rules for result in rule(observed)] == [None] * 4
     served = inventory(worker, services=[metrics, service("web")])
     assert [result.ok for rule in rules for result in rule(served)] == [True, False, False, False]
 
@@ -249,3 +250,11 @@ def test_init_containers_have_images_too() -> None:
     assert verdicts(results) == {"Deployment shop/web container c0": True, "Deployment shop/web container setup": False}
     assert results[1].field == "spec.template.spec.initContainers[name=setup].image"
     assert results[1].field in results[1].remedy
+
+
+def test_the_remedy_for_a_single_worker_names_recreate() -> None:
+    """A rolling update runs it twice, so it can have two replicas."""
+    (rolling,) = references.replicas(inventory(workload(pod=pod({"ports": []}), replicas=1), services=[]), 2)
+    assert (rolling.ok, "spec.strategy.type: Recreate" in rolling.remedy) == (False, True)
+    (serving,) = references.replicas(inventory(workload(replicas=1), services=[service("web")]), 2)
+    assert (serving.ok, serving.remedy) == (False, "set spec.replicas: 2")
