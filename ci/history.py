@@ -69,7 +69,10 @@ def tree(folder: Path) -> str:
 def changed(folder: Path, since: str, now: str) -> list[str] | None:
     """The files that differ between two versions, each a commit or a tree; None where this clone does not know both."""
     versions = [_git(folder, "rev-parse", "--verify", "--quiet", f"{version}^{{tree}}") for version in (since, now)]
-    return _git(folder, "diff", "--name-only", *versions).splitlines() if all(versions) else None
+    if not all(versions):
+        return None
+    files = _git(folder, "diff", "--name-only", "--no-renames", *versions).splitlines()
+    return files if files or versions[0] == versions[1] else None  # different trees differ in a file, or git failed
 
 
 def landed(folder: Path) -> str:

@@ -1,4 +1,4 @@
-"""A lane that runs: its program, its deadline, and what came of its tests."""
+"""A lane that runs: its program, its deadline, and the outcomes of its tests."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ class LaneRun:
     @property
     def output(self) -> str:
         """What it printed; after its deadline also the failures, which pytest may not have come to print."""
-        files = [self._folder / name for name in ("output", "failures")[: 2 if self.problem else 1]]
+        files = [self._folder / "output", *([self._folder / "failures"] if self.problem else [])]
         return "\n".join(file.read_text(errors="replace") for file in files if file.exists()).strip()
 
     @property
