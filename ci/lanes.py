@@ -36,6 +36,7 @@ class Lane:
     command: tuple[str, ...] = (sys.executable, "-m", "pytest")
     code: tuple[str, ...] = ()
     places: float = 1
+    port: int = 0
     part: bool = False
     after: str = ""
 

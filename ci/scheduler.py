@@ -75,7 +75,7 @@ class Scheduler:
         try:
             while waiting or self._running:
                 for lane in [other for other in waiting if not other.after or other.after in self.done]:
-                    if min(lane.places, PLACES) <= PLACES - sum(run.lane.places for run in self._running):
+                    if self._has_room(lane):
                         waiting.remove(lane)
                         after = [other for other in waiting if other.after == lane.name]
                         if any(map(fits, after or [lane])):
@@ -88,6 +88,12 @@ class Scheduler:
                 _clock.pause(0.1)
         finally:
             end(self._running)
+
+    def _has_room(self, lane: Lane) -> bool:
+        running = [run.lane for run in self._running]
+        if lane.port and any(other.port == lane.port for other in running):
+            return False
+        return min(lane.places, PLACES) <= PLACES - sum(other.places for other in running)
 
     def _limit(self, known: float) -> float:
         return min(self._patience * max(LONGER * known, AT_LEAST), self.clock.left)
