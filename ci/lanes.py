@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 ROOT = Path(__file__).parents[1]
-QUICK, MACHINE = "quick", "machine"
-"""Groups: what `ci/test` runs, and what provides a machine's programs."""
+QUICK, MACHINE, KIND = "quick", "machine", "kind"
+"""Groups: what `ci/test` runs, what provides a machine's programs, and what runs on real nodes."""
 
 
 @dataclass(frozen=True, config={"extra": "forbid"})
@@ -106,13 +106,14 @@ def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
 
 
 def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
-    """The lanes of these names and groups, the longest first: what is short fits in beside it. Raises `LookupError`."""
+    """The lanes of these names and groups, the widest and longest first: the others fit in beside them. Raises
+    `LookupError`."""
     groups = {lane.group for lane in lanes.values()}
     unknown = [word for word in words if word not in {*lanes, *groups}]
     if unknown:
         raise LookupError(f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}")
     selected = [lane for lane in lanes.values() if {lane.name, lane.group} & set(words)]
-    return sorted(selected, key=lambda lane: -lane.seconds)
+    return sorted(selected, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
 
 
 def narrowed(lane: Lane, keyword: str, left: Sequence[str]) -> Lane:

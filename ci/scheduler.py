@@ -10,14 +10,15 @@ import click
 
 from ci import history
 from ci.lane_run import LaneRun, counts, end
-from ci.lanes import ROOT, Lane
+from ci.lanes import KIND, ROOT, Lane
 from pytest_k8sha import _clock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
-PLACES = (os.cpu_count() or 1) + 1
+CORES = os.cpu_count() or 1
+PLACES = CORES + 1
 LONGER, AT_LEAST = 4.0, 600.0
 """A lane may take so many times as long as is known of it, and so many seconds whatever is known. Where the call has no
 end of its own, a machine that does much else is given three times that."""
@@ -92,6 +93,8 @@ class Scheduler:
     def _has_room(self, lane: Lane) -> bool:
         running = [run.lane for run in self._running]
         if lane.port and any(other.port == lane.port for other in running):
+            return False
+        if lane.group == KIND and sum(other.group == KIND for other in running) >= CORES:
             return False
         return min(lane.places, PLACES) <= PLACES - sum(other.places for other in running)
 

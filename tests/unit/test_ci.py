@@ -6,6 +6,7 @@ import os
 import shutil
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -185,6 +186,21 @@ def test_what_no_lane_has_time_for_is_not_made(lane: Lane, tmp_path: Path) -> No
     scheduler = _scheduler(lane, tmp_path)
     scheduler.run([lane], lambda other: other is not lane)
     assert scheduler.done == {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "at_once"), [({}, 3), ({"port": 8080}, 1), ({"group": "kind"}, 2), ({"places": 2}, 1)], ids=str
+)
+def test_lanes_wait_for_places_ports_and_cores(
+    fields: dict[str, Any], at_once: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any
+) -> None:
+    """On two cores, so many of four equal lanes begin before the first one ends."""
+    monkeypatch.setattr("ci.scheduler.CORES", 2)
+    monkeypatch.setattr("ci.scheduler.PLACES", 3)
+    fields = {"group": "integration", "seconds": 1, "command": ("true",), **fields}
+    equal = {name: Lane(name, "", **fields) for name in "abcd"}
+    Scheduler(equal, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(equal.values())
+    assert capsys.readouterr().out.partition("==")[0].count("begins") == at_once
 
 
 def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
