@@ -21,6 +21,8 @@ NEVER = math.inf
 """It may pass at any time, such as a Secret that an operator is about to make."""
 SETTLED = 5.0
 """Seconds after a pod's start in which its containers may crash since names and addresses are not served yet."""
+BACK_OFF_RESET = 600.0
+"""Seconds without a crash after which the kubelet restarts a container at once again."""
 
 IMAGES = frozenset({"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable", "ImageInspectError"})
 """Why a container waits for its image (``pkg/kubelet/images/types.go``); the two below cannot pass."""
@@ -84,7 +86,8 @@ def _of_container(
 ) -> Failure | None:
     state = status.get("state") or {}
     waiting, ended = state.get("waiting") or {}, state.get("terminated") or {}
-    reason, message = waiting.get("reason", ""), waiting.get("message", "")
+    reason = "CrashLoopBackOff" if in_crash_loop(status) else waiting.get("reason", "")
+    message = waiting.get("message", "")
     subject = f"{_name(pod)}, container {status['name']}"
     if reason in IMAGES | NO_IMAGE:
         if reason == "ImagePullBackOff" and message.count(": ") < 1:  # kubelets before 1.32 do not repeat the cause
@@ -112,6 +115,23 @@ def _of_container(
     return None
 
 
+def in_crash_loop(status: Mapping[str, Any]) -> bool:
+    """Whether the kubelet delays the next start of a container. It says CrashLoopBackOff only from its next sync of the
+    pod on, which may come after the delay; until then the container is terminated, for the second time in a row."""
+    state = status.get("state") or {}
+    if (state.get("waiting") or {}).get("reason") == "CrashLoopBackOff":
+        return True
+    ends = [state.get("terminated") or {}, (status.get("lastState") or {}).get("terminated") or {}]
+    crashes = [seconds_of(end["finishedAt"]) for end in ends if end.get("finishedAt") and _is_crash(end)]
+    return len(crashes) == 2 and crashes[0] - crashes[1] < BACK_OFF_RESET
+
+
+def _is_crash(terminated: Mapping[str, Any]) -> bool:
+    """A SIGKILL from outside is none, nor a restart of the node, whose reason is Unknown."""
+    reason = terminated.get("reason")
+    return reason in {"OOMKilled", "StartError"} or (reason == "Error" and terminated.get("exitCode") != 137)
+
+
 def _end_of(terminated: Mapping[str, Any]) -> str:
     if not terminated:
         return ""
@@ -130,10 +150,7 @@ def _alone(crashed: Object, last: Mapping[str, Any], neighbours: list[Object]) -
         if (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"} or ready.get("status") == "True":
             if ready.get("lastTransitionTime") and seconds_of(ready["lastTransitionTime"]) > began:
                 return False
-        elif not any(
-            ((c.get("state") or {}).get("waiting") or {}).get("reason") == "CrashLoopBackOff"
-            for c in (pod.get("status") or {}).get("containerStatuses") or []
-        ):
+        elif not any(map(in_crash_loop, (pod.get("status") or {}).get("containerStatuses") or [])):
             return False
     return True
 

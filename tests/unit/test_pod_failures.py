@@ -101,6 +101,27 @@ def test_a_crash_loop(restarts: int, neighbours: list[dict[str, Any]], patience:
     assert (failure.pod, failure.container) == ("shop-1", "shop")
 
 
+@pytest.mark.parametrize(
+    ("end", "earlier", "loops"),
+    [
+        ({}, {}, True),
+        ({"reason": "OOMKilled", "exitCode": 137}, {}, True),
+        ({"exitCode": 137}, {}, False),
+        ({"reason": "Completed", "exitCode": 0}, {}, False),
+        ({}, {"reason": "Unknown", "exitCode": 255}, False),
+        ({}, {"finishedAt": "2026-01-01T09:00:00Z"}, False),
+    ],
+)
+def test_a_crash_loop_that_the_kubelet_reports_as_terminated(
+    end: dict[str, Any], earlier: dict[str, Any], loops: bool
+) -> None:
+    """Kubelets of 1.36 leave it so for minutes. A kill, a restart of the node or a crash of long ago makes no loop."""
+    crash = {"exitCode": 3, "reason": "Error", "startedAt": T1, "finishedAt": T1}
+    crashed = pod({"terminated": crash | end}, restartCount=2, lastState={"terminated": crash | earlier})
+    results = [(failure.reason, failure.patience) for failure in failures.of_pods([crashed], [crashed], [])]
+    assert results == ([("CrashLoopBackOff", 0.0)] if loops else [])
+
+
 def test_a_program_that_is_not_in_the_image() -> None:
     """No further start helps."""
     message = 'exec: "shopd": executable file not found in $PATH'

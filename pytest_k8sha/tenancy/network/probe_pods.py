@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.errors import NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.kubectl.failures import in_crash_loop
 from pytest_k8sha.model import nonce
 from pytest_k8sha.settings import Settings
 from pytest_k8sha.tenancy.network.agnhost import Agent, dial, dialled
@@ -284,7 +285,7 @@ def start_failure(pod: Mapping[str, Any]) -> str:
         waiting = (status.get("state") or {}).get("waiting") or {}
         if waiting.get("reason") in _BROKEN:
             return f"{waiting['reason']}: {waiting.get('message', '')}"
-        if waiting.get("reason") == "CrashLoopBackOff":
+        if in_crash_loop(status):
             ended = (status.get("lastState") or {}).get("terminated") or {}
             return f"it ends with code {ended.get('exitCode')}: {ended.get('message') or ended.get('reason', '')}"
     return ""
