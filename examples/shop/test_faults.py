@@ -21,6 +21,13 @@ def test_a_noisy_neighbour_and_a_drain_lose_no_request(cluster, apply):
     assert users.failed == 0
 
 
+def test_the_shop_recovers_without_a_node(cluster, apply):
+    apply("k8s/")
+    with cluster.traffic("service/shop") as users:
+        cluster.lose_node("deployment/shop")
+    assert users.recovery < 90
+
+
 def test_the_shop_recovers_without_a_zone(cluster, apply):
     apply("k8s/")
     with cluster.traffic("service/shop") as users:
