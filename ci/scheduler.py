@@ -75,8 +75,9 @@ class Scheduler:
         waiting = [other for other in needed.values() if other not in waiting and other.name not in self.done] + waiting
         try:
             while waiting or self._running:
-                for lane in [other for other in waiting if not other.after or other.after in self.done]:
-                    if self._has_room(lane):
+                ready = [other for other in waiting if not other.after or other.after in self.done]
+                for lane in ready:
+                    if self._has_room(lane, [other for other in ready if other in waiting]):
                         waiting.remove(lane)
                         after = [other for other in waiting if other.after == lane.name]
                         if any(map(fits, after or [lane])):
@@ -90,13 +91,17 @@ class Scheduler:
         finally:
             end(self._running)
 
-    def _has_room(self, lane: Lane) -> bool:
+    def _has_room(self, lane: Lane, ready: list[Lane]) -> bool:
+        """Narrow lanes leave room for a wide one, which would else wait until all of them are over."""
         running = [run.lane for run in self._running]
         if lane.port and any(other.port == lane.port for other in running):
             return False
         if lane.group == KIND and sum(other.group == KIND for other in running) >= CORES:
             return False
-        return min(lane.places, PLACES) <= PLACES - sum(other.places for other in running)
+        free = PLACES - sum(other.places for other in running)
+        if all(other.places <= 1 for other in (lane, *running)):
+            free -= max((other.places for other in ready if other.places > 1), default=0)
+        return min(lane.places, PLACES) <= free
 
     def _limit(self, known: float) -> float:
         return min(self._patience * max(LONGER * known, AT_LEAST), self.clock.left)

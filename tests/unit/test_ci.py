@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -201,6 +202,14 @@ def test_lanes_wait_for_places_ports_and_cores(
     equal = {name: Lane(name, "", **fields) for name in "abcd"}
     Scheduler(equal, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(equal.values())
     assert capsys.readouterr().out.partition("==")[0].count("begins") == at_once
+
+
+def test_narrow_lanes_leave_room_for_a_wide_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+    """The wide lane is the last in the order, and begins beside the first."""
+    monkeypatch.setattr("ci.scheduler.PLACES", 3)
+    mixed = {name: Lane(name, "", "any", 1, command=("true",), places=1 + (name == "d")) for name in "abcd"}
+    Scheduler(mixed, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(mixed.values())
+    assert re.findall(r"(\w) begins", capsys.readouterr().out) == ["a", "d", "b", "c"]
 
 
 def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
