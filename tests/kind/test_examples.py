@@ -107,9 +107,9 @@ def test_the_chart_with_a_database(team: Team, postgres_image: str) -> None:
 
 
 def test_the_shop_under_faults(team: Team) -> None:
-    """Each fault is on the timeline of the report; users feel a crash and a lost zone."""
+    """Each fault is on the timeline of the report; users feel a crash, a lost node and a lost zone."""
     crash, drain, node, zone = (result["timelines"][0] for result in team.passes(f"test_faults.py {DEV}"))
-    assert [len(timeline["faults"]) for timeline in (crash, drain, node, zone)] == [1, 2, 1, 2]
+    assert [len(timeline["faults"]) for timeline in (crash, drain, node, zone)] == [1, 2, 2, 2]
     assert crash["windows"]
     assert node["windows"]
     assert zone["windows"]
