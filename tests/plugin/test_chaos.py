@@ -77,7 +77,7 @@ def written(inner: Inner, text: str, *names: str) -> None:
 
 
 def test_a_service_is_judged_under_a_fault(real: Inner) -> None:
-    """Passed where the objective is kept, failed where it is not; inconclusive where the fault was aborted, hit nobody,
+    """Passed where the objective is kept, failed where it is not; inconclusive where the fault was aborted, hit no pod,
     or was never made. The record has fault, phases and the comparison with the same requests without a fault."""
     written(real, TESTS, *FILES)
     real.run("--k8sha-chaos-control", "-k", "not hurts")
@@ -162,7 +162,7 @@ def test_nothing_to_run(chaos):
 
 def test_experiments_made_in_a_test_and_engines_of_others(real: Inner) -> None:
     """Without a marker a test brings its own orders; a plugin's engine takes the objects of its group, and what no
-    engine takes is told. An experiment that nobody named is a mistake."""
+    engine takes is told. An experiment without a name is a mistake."""
     real.write(MADE, conftest=LITMUS)
     real.run()
     found = {name.split("[")[0]: result for name, result in real.results().items()}

@@ -1,4 +1,5 @@
-"""Checks that look at a fleet as it is: what hangs holds up nobody, and what does more than look is asked for leave."""
+"""Checks that look at a fleet as it is: what hangs holds up no other cluster, and what does more than look is asked for
+leave."""
 
 from __future__ import annotations
 
@@ -77,7 +78,7 @@ def test_a_fleet_of_one_fails_over_nowhere(inner: Inner) -> None:
 
 
 def test_only_an_observing_test_passes_the_ceiling(real: Inner, local_cluster: KeptCluster) -> None:
-    """The look at the fleet lets a test see clusters that it may not touch; it lets nobody touch them."""
+    """The look at the fleet lets a test see clusters that it may not touch; it gives no right to touch them."""
     real.write("""
 @check("TST-FLT-001", "t", severity="low", impact="observe")
 def test_looks(fleet_overview, judge): judge.ok("x")

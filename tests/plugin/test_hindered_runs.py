@@ -1,4 +1,4 @@
-"""Runs that do not go straight to their end: stopped, tried again, on a full disk, with somebody who looks on."""
+"""Runs that do not go straight to their end: stopped, tried again, on a full disk, under a debugger."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_long(judge): judge.bad("b", seen="open")
 
 
 def test_a_result_that_the_disk_refuses(inner: Inner, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A record that lacks a result has no end, so that nobody takes what is left for all there was."""
+    """A record that lacks a result has no end, so that no reader takes what is left for all there was."""
     append = hash_chain.Record.append
 
     def full(self: hash_chain.Record, kind: str, data: dict[str, Any]) -> hash_chain.Line:

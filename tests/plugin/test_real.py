@@ -263,8 +263,8 @@ def test_fails(cluster, namespace, apply):
 def test_namespaces_end_in_the_background_and_one_that_does_not_is_told(
     real: Inner, local_cluster: KeptCluster
 ) -> None:
-    """Nobody waits for them after ordinary tests. Their journal stays until a later run finds them gone; what is still
-    there when it should not be is told by that run, and `k8sha recover` knows of it."""
+    """The run does not wait for them after ordinary tests. Their journal stays until a later run finds them gone; what
+    is still there when it should not be is told by that run, and `k8sha recover` knows of it."""
     from pytest_k8sha.fleet import recover
     from pytest_k8sha.providers.registry import Registry
 

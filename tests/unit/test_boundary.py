@@ -1,5 +1,5 @@
 """The guard that keeps tests from dialling outside refuses what it must. No packet is sent here: where it did not
-refuse, nobody would go on to dial."""
+refuse, no code would go on to dial."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def test_a_cluster_is_not_told_to_dial_outside(body: dict[str, Any]) -> None:
     "host", ["10.244.1.7", "10.96.0.10", "127.0.0.1", "web", "web.shop.svc", "web.shop.svc.cluster.local."]
 )
 def test_pods_may_dial_their_clusters(host: str) -> None:
-    """Pods and services by address and by name, by all ways to tell them; a policy about the world dials nobody."""
+    """Pods and services by address and by name, by all ways to tell them; a policy about the world dials no address."""
     for place in (host, f"{host}:80"):
         pods.inspect("POST", "/api", None, container(args=["connect", place], command=[f"http://{place}/"]))
         pods.inspect("GET", "/api/pods/x/exec", {"command": ["connect", place]}, None)

@@ -1,4 +1,4 @@
-"""When a fault is made at all: not on a service that is ill already, and not when somebody has said no."""
+"""When a fault is made at all: not on a service that is ill already, and not when the user has declined."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Noted:
 
 
 def experiment(**more: Any) -> tuple[Noted, Experiment]:
-    """One whose cluster is asked for nothing, and whose lock is held by somebody else."""
+    """One whose cluster is asked for nothing, and whose lock is held by another run."""
     engine, none = Noted(), Any
     cluster: Any = SimpleNamespace(name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True))
     return engine, Experiment(cluster, STOP, engine, within=none, **more)  # type: ignore[arg-type]
@@ -56,7 +56,7 @@ def experiment(**more: Any) -> tuple[Noted, Experiment]:
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize("holds", [True, None], ids=["ill", "no data"])
 def test_what_would_be_ended_at_once_is_not_begun(monkeypatch: pytest.MonkeyPatch, holds: bool | None) -> None:
-    """A service at 90 % errors gets no fault on top of them, and one that nobody has asked yet is waited for."""
+    """A service at 90 % errors gets no fault on top of them, and one without a request yet is waited for."""
     looks = [Observation(holds, "error_rate 90 %"), Observation(holds=False, seen="error_rate 0 %")]
     engine, live = experiment(abort=lambda: looks[0] if len(looks) == 1 else looks.pop(0))
     live.run()

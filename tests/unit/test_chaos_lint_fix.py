@@ -47,7 +47,7 @@ def test_six_of_the_eight_are_fixed_without_a_person(name: str) -> None:
 
 
 def test_what_a_person_must_decide_about_dns_is_left_and_said() -> None:
-    """The Schedule is written; scope: outer stays, as nobody but its author knows the names, and is still an error."""
+    """The Schedule is written; scope: outer stays, as only its author knows the names, and is still an error."""
     done = fix((FIXTURES / "handbook-1.x" / "dns-error.yaml").read_text())
     made, right = yaml.safe_load(done.text), fixed("dns-error")
     assert made["spec"]["dnsChaos"].pop("scope") == "outer"

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class Halved:
-    """A probe of a load balancer that asks nobody for his health: each second request goes to the lost member."""
+    """A probe of a load balancer that has no health checks: each second request goes to the lost member."""
 
     def __init__(self, until: float) -> None:
         self.faults: list[Fault] = []

@@ -36,7 +36,7 @@ def test_each_pod_is_tried_in_the_direction_of_a_port() -> None:
 
 
 def test_a_side_without_a_path_is_not_measured() -> None:
-    """Nobody declares a port, there is nobody on the far side, or only the pod itself: then nothing can be told."""
+    """No container declares a port, no pod is on the far side, or only the pod itself: then nothing can be told."""
     assert between([pod("one-1")], [pod("two-2")]) == []
     assert between([pod("one-1", 80)], []) == []
     assert between([pod("one-1", 80)], [pod("one-1", 80)]) == []

@@ -31,7 +31,8 @@ def chaos(objective: str | None = None, abort: str | None = None) -> Chaos:
 @pytest.mark.parametrize("terms", [{"objective": "downtime <= 5s"}, {"abort": "error_rate > 20%"}], ids=str)
 @pytest.mark.parametrize("how", ["run", "running"])
 def test_a_marker_that_needs_a_probe_gets_one(how: str, terms: dict[str, str]) -> None:
-    """An objective that nobody would judge, and an abort condition that nobody would ask, are mistakes of the test."""
+    """An objective that no probe would judge, and an abort condition that no probe would evaluate, are mistakes of the
+    test."""
     with pytest.raises(UsageError, match="need a probe"):
         getattr(chaos(**terms), how)()
 

@@ -179,7 +179,7 @@ def test_an_order_that_was_taken_and_not_carried_out_is_an_error(order: list[str
     ],
 )
 def test_a_gate_begins_only_where_it_can_go_on(memory: str, control: str, code: int, said: str) -> None:
-    """What it remembers is no memory, or is about another member; nobody could give it orders."""
+    """What it remembers is no memory, or is about another member; no client could give it orders."""
     member = {"address": "127.0.0.1:9", "health": "http://127.0.0.1:9"}
     members = {"east": {"priority": 1, **member}, "west": {"priority": 2, **member}}
     how = {"gate": {"listen": "127.0.0.1:9", "control": control}}

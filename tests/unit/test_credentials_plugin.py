@@ -302,8 +302,8 @@ def test_a_token_file_is_read_without_its_last_newline(servers: list[Recorder], 
 
 
 def test_as_is_sent(servers: list[Recorder], tmp_path: Path) -> None:
-    """A user who is to act as somebody else does so, with groups, uid and extra fields; alone these are refused.
-    A persona whom this user impersonates has none of them."""
+    """A user who is to act as another user does so, with groups, uid and extra fields; alone these are refused. A
+    persona whom this user impersonates has none of them."""
     acting = {"as-uid": "7", "as-groups": ["dev", "ops"], "as-user-extra": {"example.com/team": ["a", "b"]}}
     asking = client(servers[0], tmp_path, {"token": "T", "as": "jane", **acting})
     assert asking.impersonates

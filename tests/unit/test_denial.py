@@ -147,12 +147,12 @@ def test_text_that_a_tenant_wrote_is_not_taken_for_a_refusal() -> None:
 
 
 def test_forbidden_for_an_unknown_reason_is_nobodys_denial() -> None:
-    """A 403 that names nobody known is not attributed."""
+    """A 403 that names no known authoriser is not attributed."""
     assert attribute(_error('pods "p" is forbidden: error looking up service account a/b')) is None
 
 
 def test_a_refused_upgrade_comes_without_words() -> None:
-    """The second authorisation of exec over WebSocket says nothing; anywhere else silence is nobody's denial."""
+    """The second authorisation of exec over WebSocket says nothing; anywhere else silence is no denial."""
     message = 'pods "web" is forbidden: '
     exec_ = ApiError(403, method="GET", path="/api/v1/namespaces/a/pods/web/exec", reason="Forbidden", message=message)
     assert attribute(exec_) is not None

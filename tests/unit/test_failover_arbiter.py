@@ -1,4 +1,4 @@
-"""The rules of the reference mechanism: who may write, who takes over, and when nobody does."""
+"""The rules of the reference mechanism: which member may write, which takes over, and when none does."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def lose(arbiter: Arbiter, name: str, now: float) -> None:
 
 
 def test_it_takes_several_failures() -> None:
-    """One failed check moves nobody; the third does, and one good one in between begins the count anew."""
+    """One failed check moves no user; the third does, and one good one in between begins the count anew."""
     arbiter = serving()
     for problem in ("silent", "silent", "", "silent", "silent"):
         arbiter.record_health("east", problem, 1)
@@ -41,7 +41,7 @@ def test_it_takes_several_failures() -> None:
 
 
 def test_no_member_writes_before_the_last_lease_is_over() -> None:
-    """It lasts from the last time that it was given, and is given to nobody while the members change."""
+    """It lasts from the last time that it was given, and is given to no member while the members change."""
     arbiter = serving()
     assert arbiter.grant("east", 1, ["west"], 5)
     assert not arbiter.grant("west", 1, [], 5)
@@ -55,7 +55,7 @@ def test_no_member_writes_before_the_last_lease_is_over() -> None:
 
 
 def test_a_member_that_lacks_writes_does_not_take_over() -> None:
-    """Unless somebody orders it by force."""
+    """Unless an operator orders it by force."""
     arbiter = serving()
     arbiter.grant("east", 1, [], 1)
     lose(arbiter, "east", 2)
@@ -129,7 +129,7 @@ def test_at_the_start_the_first_member_is_waited_for() -> None:
 
 
 def test_a_restart_forgets_nothing(tmp_path: Path) -> None:
-    """Who serves, who lacks something, who is drained, and that somebody may still have the right to write."""
+    """The members that serve, lack writes or are drained, and that one may still have the right to write."""
     before = serving()
     before.drain("west")
     before.memory.save(tmp_path / "gate.json")
@@ -144,7 +144,7 @@ def test_a_restart_forgets_nothing(tmp_path: Path) -> None:
 
 
 def test_reads_go_by_weight_to_members_with_every_write() -> None:
-    """Without weights, and when nobody with one is fit, they follow the writes."""
+    """Without weights, and when no member with one is fit, they follow the writes."""
     arbiter = serving()
     assert arbiter.shares({"east": None, "west": None}) == {"east": 100, "west": 0}
     assert arbiter.shares({"east": 70, "west": 30}) == {"east": 70, "west": 30}
@@ -154,7 +154,7 @@ def test_reads_go_by_weight_to_members_with_every_write() -> None:
 
 
 def test_a_drained_member_gets_no_reads() -> None:
-    """It has everything, and a weight; somebody wants to switch it off."""
+    """It has everything, and a weight; an operator wants to switch it off."""
     arbiter = serving()
     arbiter.drain("west")
     assert arbiter.shares({"east": 70, "west": 30}) == {"east": 70, "west": 0}

@@ -111,7 +111,7 @@ def town(tmp_path: Path) -> Iterator[Town]:
 
 
 def test_orders_need_the_token(town: Town) -> None:
-    """Nor does anybody else get the right to write. Without the word, or with another one, nothing moves."""
+    """Nor does another client get the right to write. Without the word, or with another one, nothing moves."""
     with town.gate():
         town.until(lambda status: status.active == "east")
         town.serve("east", 1)
@@ -133,7 +133,8 @@ def test_a_cache_is_not_well(town: Town) -> None:
 
 
 def test_a_full_disk_ends_no_gate(town: Town) -> None:
-    """What cannot be written down is not done, and told; who served serves on. It is done when there is room again."""
+    """What cannot be written down is not done, and told; the active member stays. It is done when there is room
+    again."""
     with town.gate():
         town.until(lambda status: status.active == "east")
         town.serve("east", 1)
@@ -151,7 +152,7 @@ def test_a_full_disk_ends_no_gate(town: Town) -> None:
 
 
 def test_a_drained_member_stays_drained(town: Town) -> None:
-    """The gate is started anew while somebody works on west."""
+    """The gate is started anew while an operator works on west."""
     with town.gate():
         town.until(lambda status: status.active == "east")
         town.serve("east", 1)

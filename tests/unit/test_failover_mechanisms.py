@@ -1,4 +1,4 @@
-"""Mechanisms that somebody else wrote: what they say is believed as little as can be."""
+"""Mechanisms of third parties: what they say is believed as little as can be."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ def test_calls(tmp_path: Path, balancer: tuple[str, list[str]]) -> None:
 
 
 def test_no_order_above_the_ceiling(tmp_path: Path) -> None:
-    """A switch moves users: below *disrupt* nothing is ordered. Who serves may be asked."""
+    """A switch moves users: below *disrupt* nothing is ordered. The active member may be asked."""
     how = ordered(tmp_path, status=["echo", "east"], switch=["touch", "ordered"])
     clusters: Any = {"east": SimpleNamespace(ceiling=Impact.DISRUPT), "west": SimpleNamespace(ceiling=Impact.EXERCISE)}
     guarded = Guarded(how, clusters)

@@ -109,8 +109,8 @@ def test_a_file_for_a_token_holds_one(tmp_path: Path) -> None:
 
 
 def test_the_gate_is_patient_unless_it_is_told() -> None:
-    """A check every 30 s that may take 10, three failures; 300 s and three failovers until somebody has to look; home
-    after an hour."""
+    """A check every 30 s that may take 10, three failures; 300 s and three failovers until an operator has to look;
+    home after an hour."""
     gate = plan.Gate(listen="127.0.0.1:80", control="127.0.0.1:81")
     assert (gate.every, gate.timeout, gate.failures) == (30, 10, 3)
     assert (gate.cooldown, gate.failovers, gate.failback_after) == (300, 3, 3600)

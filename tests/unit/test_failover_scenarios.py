@@ -38,7 +38,8 @@ from tests.beside import served
 
 @dataclass
 class Town(Pointed):
-    """The service, and the mechanism that moves it. Nobody is served from ``sick`` on until somebody is ordered to."""
+    """The service, and the mechanism that moves it. No user is served from ``sick`` on until a member is ordered to
+    serve."""
 
     serving: str = "east"
     sick: float = inf
@@ -121,7 +122,7 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def hasty(square: Square) -> None:
-    """Has the plan promise more than anybody keeps, so that nobody waits for it for long."""
+    """Has the plan promise more than a service keeps, so that no test waits for it for long."""
     goals = square.plan.objectives.model_copy(update={"rto": 0.25, "pause": 0.25})
     square.plan = square.plan.model_copy(update={"objectives": goals})
 
@@ -163,7 +164,7 @@ def left(square: Square) -> list[str]:
 
 
 def test_a_loss_that_is_felt_late_is_felt(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The service goes on for a while without its API servers, until its lease runs out: they stay lost, and nobody
+    """The service goes on for a while without its API servers, until its lease runs out: they stay lost, and no member
     takes over."""
     hasty(square)
     monkeypatch.setattr(scenarios, "_MORE", -0.25)
@@ -186,7 +187,7 @@ def test_a_loss_that_is_felt_late_is_felt(square: Square, monkeypatch: pytest.Mo
 
 
 def test_a_failover_is_recorded_by_its_parts(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody is served from the loss on, the mechanism moves the users 0.4 s later, and they are served again 0.3 s
+    """No user is served from the loss on, the mechanism moves the users 0.4 s later, and they are served again 0.3 s
     after that: each part tells its own share, also where the mechanism once gives no answer."""
     town: Any = square.mechanism
     status, moments = town.status, []
@@ -222,7 +223,7 @@ def test_a_failover_is_recorded_by_its_parts(square: Square, monkeypatch: pytest
 
 
 def test_the_mechanism_is_not_polled_during_a_failback(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its programs may take a lock, and an order would fail by a question that nobody needs answered any more."""
+    """Its programs may take a lock, and an order would fail by a poll whose answer is not needed."""
     town: Any = square.mechanism
     failback, asking = town.failback, []
 
@@ -255,7 +256,7 @@ def test_what_a_trial_moved_and_wrote_is_in_the_journal(square: Square) -> None:
 
 
 def test_what_cannot_be_tried_moves_and_writes_nothing(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The plan does not say how the network is lost: that is told before anybody writes."""
+    """The plan does not say how the network is lost: that is told before the first write."""
     monkeypatch.setattr(square, "experiment", lambda name, part: DrillEnvironment.experiment(square, name, part))
     monkeypatch.setattr(square, "traffic", lambda: pytest.fail("users are at work"))
     for trial in (lambda: scenarios.lose(square, cluster_faults.PATH), lambda: scenarios.flap(square)):
@@ -366,7 +367,7 @@ def test_what_is_kept_is_read_where_it_is_written(
 
 
 def test_a_member_without_a_successor_proves_no_calm(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where east is not fit again after the first failover nobody could go back there, and the second fault is left
+    """Where east is not fit again after the first failover no user could go back there, and the second fault is left
     out."""
     town: Any = square.mechanism
 
@@ -387,7 +388,7 @@ def test_a_member_without_a_successor_proves_no_calm(square: Square, monkeypatch
 
 
 def test_a_loss_that_no_user_feels_proves_no_failover(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What the plan breaks is not what serves: the first cluster goes on, and nobody knows what a failover would take.
+    """What the plan breaks is not what serves: the first cluster goes on, and it is unknown what a failover would take.
     Without its API servers that may be as it should."""
     unhurried(square, monkeypatch)
     square.losses["east"] = Losing(lambda: None, lambda: None)
@@ -398,7 +399,7 @@ def test_a_loss_that_no_user_feels_proves_no_failover(square: Square, monkeypatc
 
 def test_a_request_that_fails_by_chance_is_no_failover(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
     """Users are refused for a moment, and then go on with the cluster that is said to be lost: they were not served
-    again by anybody else."""
+    again by another cluster."""
     unhurried(square, monkeypatch)
     town: Any = square.mechanism
 
@@ -412,7 +413,7 @@ def test_a_request_that_fails_by_chance_is_no_failover(square: Square, monkeypat
 
 
 def test_an_error_refuses_nothing(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The program that switches does not end: nobody is sent to the sick cluster, and nothing is proved by that."""
+    """The program that switches does not end: no user is sent to the sick cluster, and nothing is proved by that."""
 
     def switch(to: str) -> None:
         raise MechanismFailed(f"the switch to {to} did not end")

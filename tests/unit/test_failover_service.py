@@ -151,7 +151,8 @@ def test_a_message_that_comes_late_is_not_believed() -> None:
 
 
 def test_the_last_records_are_on_their_way_together() -> None:
-    """While nobody may write, the peer gets everything at the same time: it takes none before it has been sent all."""
+    """While no member may write, the peer gets everything at the same time: it takes none before it has been sent
+    all."""
     with ExitStack() as stack:
         pair = Pair(stack)
         pair.held.clear()
@@ -184,7 +185,7 @@ def test_a_peer_that_falls_behind_costs_users_one_wait() -> None:
 
 def test_no_key_is_left_behind(tmp_path: Path) -> None:
     """The process writes its credentials into the run's private folder, which goes with the run, and nowhere else: when
-    it is killed, no key is left that nobody knows of."""
+    it is killed, no key is left outside of the journal."""
     private, elsewhere = tmp_path / "private", tmp_path / "elsewhere"
     private.mkdir()
     elsewhere.mkdir()

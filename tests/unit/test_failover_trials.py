@@ -34,8 +34,8 @@ LOST = 10.0
 
 
 def trial(*turns: tuple[str, float, float], until: float = 120.0, **more: Any) -> Trial:
-    """Ten requests a second until the end; those fail in which nobody has a turn (member, from, to). The first member
-    is lost after ten seconds."""
+    """Ten requests a second until the end; those fail in which no member has a turn (member, from, to). The first
+    member is lost after ten seconds."""
     samples, acks = [], []
     for k in range(int(until * 10)):
         at = k / 10
@@ -129,7 +129,7 @@ def test_a_short_second_fault_proves_no_calm() -> None:
 
 
 def test_the_loss_of_a_member_that_did_not_serve_proves_nothing() -> None:
-    """Whatever the mechanism says: where the second member serves all the time nobody has to move, and nothing is
+    """Whatever the mechanism says: where the second member serves all the time no user has to move, and nothing is
     proved by it."""
     with pytest.raises(Inconclusive, match="west acknowledged what users wrote before, and not east"):
         trial(("west", 0, 120))
@@ -179,7 +179,8 @@ def test_fencing_is_proved_by_answers_alone(tmp_path: Path) -> None:
 
 
 def test_an_unprobed_member_may_be_a_second_writer() -> None:
-    """At the failover it is the first member, at the failback the second; who goes on writing then is found."""
+    """At the failover it is the first member, at the failback the second; a member that goes on writing then is
+    found."""
     back = Return(Fault("failback", 60.0, 61.0))
     whole = [("east", 0, LOST), ("west", 12, 60), ("east", 62, 120)]
 
@@ -286,7 +287,7 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
 
 
 def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
-    """That nobody moved counts when the mechanism said no, and when the same order moves users to a healthy one."""
+    """That no user moved counts when the mechanism said no, and when the same order moves users to a healthy one."""
     stays, well = trial(("east", 0, 120), refused="west is sick"), trial(("east", 0, LOST), ("west", LOST, 120))
 
     def told(seen: Trial, control: Trial) -> tuple[Verdict, str]:
@@ -305,7 +306,7 @@ def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
 
 
 def test_moved_users_are_counted_after_the_pause() -> None:
-    """Until then anybody may wait for the switch, and after the failback nobody has to be elsewhere. A share of the
+    """Until then any user may wait for the switch, and after the failback no user has to be elsewhere. A share of the
     reads is the first member's by the plan."""
     back = Return(Fault("failback", 60.0, 61.0))
 

@@ -54,7 +54,7 @@ def test_a_path_is_read_as_the_server_reads_it(target: Target) -> None:
 
 @given(targets(), st.sampled_from(METHODS), st.booleans(), st.booleans())
 def test_the_impact_of_every_verb_on_every_path(target: Target, method: str, dry: bool, body: bool) -> None:
-    """Reading is observe unless it reaches through; a dry run is rehearse; a write to somebody else's is disrupt."""
+    """Reading is observe unless it reaches through; a dry run is rehearse; a write to a foreign object is disrupt."""
     query = {"dryRun": "All"} if dry else None
     content = {"kind": "DeleteOptions", "apiVersion": "v1"} if body else None
     found = guard().impact(method, path_of(target), query, content)

@@ -1,4 +1,4 @@
-"""Where nobody uses it, the installed plugin imports nothing that costs."""
+"""Where no test uses it, the installed plugin imports nothing that costs."""
 
 from __future__ import annotations
 

@@ -76,7 +76,7 @@ def test_every_chart_has_its_findings() -> None:
 
 @pytest.mark.parametrize("chart", FINDINGS)
 def test_a_chart_has_these_findings_alone(chart: str) -> None:
-    """A further finding is a false alarm until somebody has judged it."""
+    """A further finding is a false alarm until a maintainer has judged it."""
     checks: dict[str, set[str]] = {}
     result = linted(chart)
     # A script as preStop does not show how long it waits.

@@ -138,7 +138,7 @@ def test_a_lost_member_lets_its_clients_go() -> None:
 
 
 def test_a_member_that_refuses_is_passed_over() -> None:
-    """A member that died a moment ago, before any probe, costs nobody a connection."""
+    """A member that died a moment ago, before any probe, costs no client a connection."""
 
     async def body(balancer: Balancer, stable: int, ports: list[int]) -> None:
         with_dead = Balancer(free_port(), [free_port(), *ports])

@@ -32,7 +32,7 @@ def load(pki: Path, name: str) -> x509.Certificate:
 
 
 def test_keys_are_private(pki: Path) -> None:
-    """No key is readable by anybody else."""
+    """No key is readable by another user."""
     keys = list(pki.glob("*.key"))
     assert len(keys) > 10
     assert {stat.S_IMODE(key.stat().st_mode) for key in keys} == {0o600}

@@ -1,4 +1,4 @@
-"""Ports are given out once, to whichever process, for exactly as long as somebody holds them."""
+"""Ports are given out once, to whichever process, for exactly as long as a process holds them."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_two_state_folders_do_not_compete(tmp_path: Path) -> None:
 
 
 def test_a_release_spares_what_is_not_its_own(tmp_path: Path) -> None:
-    """Who shared a lock that was given back does not remove the file of the next who has the port."""
+    """A process that shared a lock that was given back does not remove the file of the port's next holder."""
     hold = ports.reserve(tmp_path, 1)
     port = hold.ports[0]
     shared = ports.Hold(tmp_path, {port: os.dup(hold.files[port])})

@@ -153,7 +153,7 @@ def test_snapshots_want_a_newer_etcd(settings: Settings, tmp_path: Path) -> None
 
 @pytest.mark.parametrize("why", ["refused", "no such name"])
 def test_no_network(settings: Settings, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
-    """Where nobody answers, every program goes on to the next way within two seconds. Nothing is sent anywhere: the
+    """Where no server answers, every program goes on to the next way within two seconds. Nothing is sent anywhere: the
     port is closed, and no name is looked up."""
 
     def unknown(*_: object, **__: object) -> None:

@@ -131,7 +131,7 @@ def test_plain_words_are_read_as_kubernetes_reads_them() -> None:
 
 @pytest.mark.parametrize("text", ["a: {{ value }}", "[a]: b", "a: !!binary eA==", "a: !!set {x}"])
 def test_what_no_object_can_hold_is_a_mistake(text: str) -> None:
-    """The expression of a template that nobody filled in, and values that JSON has none of: told with their line."""
+    """The expression of a template that was not rendered, and values that JSON has none of: told with their line."""
     problems: list[FileProblem] = []
     assert parse(f"# first\n{text}\n", "x", problems) == []
     assert [(p.line, p.message.partition(":")[0]) for p in problems] == [(2, "is not YAML")]

@@ -27,7 +27,7 @@ class Always:
 
 
 def test_a_measure_of_its_own_counts_while_the_fault_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What somebody measures for a Workflow shows nothing before its experiments are injected, each of them once."""
+    """A measurement for a Workflow shows nothing before its experiments are injected, each of them once."""
     there: dict[tuple[str, str], dict[str, Any]] = {}
     find = lambda name, _: next(status for (_, one), status in there.items() if one == name)  # noqa: E731
     cluster: Any = SimpleNamespace(client=None, resource=lambda *_: SimpleNamespace(find=find))

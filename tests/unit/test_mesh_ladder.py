@@ -28,7 +28,8 @@ from tests.unit.test_mesh_manifest import PARTITION, SCHEDULE, WORKFLOW
 def test_what_is_started_must_be_found_and_ended(
     monkeypatch: pytest.MonkeyPatch, manifest: dict[str, Any], kinds: list[str]
 ) -> None:
-    """Who may end a Workflow alone would leave its faults: nothing is begun, and each missing right is named."""
+    """A login that may end a Workflow alone would leave its faults: nothing is begun, and each missing right is
+    named."""
     mesh = MeshObject.of(as_order(manifest))
     own = {(verb, install.plural(mesh.sent), "shop") for verb in install.VERBS}
     own |= {(verb, mesh.sent.lower(), "shop") for verb in ("create", "update")}

@@ -108,7 +108,7 @@ def test_annotations_are_terms_and_arguments_overrule_them() -> None:
     ids=str,
 )
 def test_a_term_that_cannot_be_meant_is_told(tmp_path: Path, metadata: Any, said: str) -> None:
-    """A limit that is misspelt would be no limit, and nobody would hear of it."""
+    """A limit that is misspelt would be no limit, without any message."""
     path = tmp_path / "wrong.yaml"
     given = {"name": "x", "namespace": "shop", **metadata} if isinstance(metadata, dict) else metadata
     path.write_text(yaml.safe_dump({**PARTITION, "metadata": given}))
@@ -182,8 +182,8 @@ def test_a_schedule_is_sent_as_what_has_an_end() -> None:
 
 
 def test_a_schedule_that_comes_too_late_is_run_once() -> None:
-    """Nobody waits ten minutes for a fault that must be felt within half a minute: what the Schedule starts is made at
-    once, which is said. Who gives it the time has the Schedule itself."""
+    """The run does not wait ten minutes for a fault that must be felt within half a minute: what the Schedule starts is
+    made at once, which is said. A longer time limit runs the Schedule itself."""
     rare = changed(SCHEDULE, schedule="@every 10m", type="NetworkChaos", podChaos=None, networkChaos=PARTITION["spec"])
     one = mesh(rare)
     assert (one.kind, one.sent, one.lasts, one.order.spec.hold) == ("NetworkChaos", "NetworkChaos", True, 60.0)
@@ -251,7 +251,7 @@ def test_an_empty_selection_hits_no_pod() -> None:
 
 
 def test_pods_that_are_killed_time_and_again_are_not_pinned() -> None:
-    """A Schedule that kills pods meets others each time: by name it would find nobody the second time."""
+    """A Schedule that kills pods meets others each time: by name it would find no pod the second time."""
     assert mesh(SCHEDULE).pinned({0: pods("web-0")}).object == SCHEDULE
     templates = mesh(WORKFLOW).pinned({0: pods("web-0"), 1: pods("web-1")}).object["spec"]["templates"]
     assert templates[1]["podChaos"]["selector"] == KILL["spec"]["selector"]

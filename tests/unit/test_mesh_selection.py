@@ -115,5 +115,5 @@ def test_the_share_of_a_mode(count: int, mode: str, value: int, seed: int) -> No
 
 
 def test_an_unknown_mode_selects_no_pod() -> None:
-    """What is misspelt does not become everybody."""
+    """What is misspelt does not become every pod."""
     assert Selection({}, "everyone", own="shop").taken(PODS, 0) == []

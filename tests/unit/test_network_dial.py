@@ -85,8 +85,8 @@ def test_sctp_is_sorted_like_the_others() -> None:
 
 
 def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its control connection is refused, and so is a dialling to nobody where the kernel has the protocol: only the
-    second is an answer."""
+    """Its control connection is refused, and so is a dialling to a closed port where the kernel has the protocol: only
+    the second is an answer."""
     told = iter(['{"errors": ["sctp dial failed. err:protocol not supported"]}'])
     refused = [TransportError("other", method="GET", path="/dial", cause="connect: connection refused")]
 

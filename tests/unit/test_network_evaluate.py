@@ -73,7 +73,7 @@ def test_two_selectors_in_one_peer_are_both_needed_and_in_two_peers_either() -> 
 
 
 def test_a_pod_selector_alone_looks_in_its_own_namespace() -> None:
-    """``podSelector: {}`` is everybody here; ``namespaceSelector: {}`` is everybody everywhere."""
+    """``podSelector: {}`` is every pod of the namespace; ``namespaceSelector: {}`` is every pod of the cluster."""
     here = policy(podSelector={}, ingress=[{"from": [{"podSelector": {}}]}])
     everywhere = policy(podSelector={}, ingress=[{"from": [{"namespaceSelector": {}}]}])
     assert allowed([here], CACHE, WEB)
@@ -171,7 +171,7 @@ def test_a_pod_on_the_hosts_network_is_its_nodes_address() -> None:
 
 
 def test_a_service_is_judged_by_its_backend() -> None:
-    """The port that counts is the pod's, and a block that holds the service's address helps nobody."""
+    """The port that counts is the pod's, and a block that holds the service's address allows nothing."""
     service = Service("web", "acme", "10.96.0.9", (ServicePort(80, "http"),), {"app": "web"})
     ends = service.backends("TCP", 80, [WEB, CACHE, OTHER])
     assert ends == [(WEB, 8080)]
@@ -181,7 +181,7 @@ def test_a_service_is_judged_by_its_backend() -> None:
 
 
 def test_what_is_declared() -> None:
-    """A rule for everybody allows a destination, but nobody wrote it down; the isolation of each direction stays."""
+    """A rule for every peer allows a destination, but does not name it; the isolation of each direction stays."""
     wide = policy(
         podSelector={},
         policyTypes=["Egress"],

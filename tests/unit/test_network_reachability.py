@@ -122,7 +122,7 @@ def test_labels_that_a_tenant_cannot_choose_are_no_way_in() -> None:
 
 
 def test_a_way_that_one_end_closes_is_closed() -> None:
-    """The bank admits everybody, and no pod of the shop, whatever its labels, may leave it."""
+    """The bank admits every peer, and no pod of the shop, whatever its labels, may leave it."""
     leaving = policy("shop", "home", podSelector={}, policyTypes=["Ingress", "Egress"], egress=[{"to": []}])
     staying = policy("shop", "home", podSelector={}, policyTypes=["Ingress", "Egress"])
     assert ways(connections(leaving)) == {("shop", "bank/ledger", "every port")}

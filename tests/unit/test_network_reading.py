@@ -105,7 +105,7 @@ def test_a_rule_for_every_peer_is_found(check: Any, spec: dict[str, Any], said: 
 
 
 def test_neighbours_are_open_only_where_both_ends_are() -> None:
-    """One end's rule for everybody lets no neighbour in whose own policies keep it at home. The labels that either
+    """One end's rule for every peer lets no neighbour in whose own policies keep it at home. The labels that either
     end's rules ask for may have to be on one pod."""
     friend = {"namespaceSelector": {}, "podSelector": {"matchLabels": {"role": "friend"}}}
     entry = written(name="entry", podSelector={}, ingress=[{"from": [friend], "ports": [{"port": 5432}]}])
@@ -137,7 +137,7 @@ def test_a_neighbour_may_be_a_visitor() -> None:
 
 
 def test_a_further_namespace_is_read_and_its_packets_are_told_as_missing() -> None:
-    """A second namespace without policies is open to everybody; no probe goes there, and the report says so."""
+    """A second namespace without policies is open to every pod; no probe goes there, and the report says so."""
     survey = surveyed(spaces=("acme", "acme-2"))
     for check in (INTO, OUT, network.every_node):
         assert "acme-2" in told(check, survey)

@@ -90,7 +90,7 @@ def test_a_look_that_shows_all_kept_is_given_another_one(leaps: None) -> None:
 
 
 def test_patience_grows_and_never_shrinks() -> None:
-    """Who is known to answer late is waited for as long at the next look, and is no measure for the others."""
+    """A pod that is known to answer late is waited for as long at the next look, and is no measure for the others."""
     eyes = Script(Outcome.BLOCKED, Outcome.BLOCKED, Outcome.OPEN)
     settle(cast("ConnectivityProber", eyes), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60, patience=4.5)
     assert eyes.patience == [4.5, 4.5, 4.5]

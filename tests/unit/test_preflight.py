@@ -84,7 +84,7 @@ def test_a_budget_of_others_does_not_count() -> None:
 
 
 def test_the_last_ready_replica_is_an_outage() -> None:
-    """Nothing left that serves is told for each workload, and for a pod of nobody's."""
+    """Nothing left that serves is told for each workload, and for a pod without an owner."""
     pods = [pod("a"), pod("b", ready=False), pod("lone", owner="")]
     told = preflight.pod_risks(pods, [], ["uid-shop-a", "uid-shop-lone"])["outage"]
     assert told == [
@@ -94,7 +94,8 @@ def test_the_last_ready_replica_is_an_outage() -> None:
 
 
 def test_the_quorum_of_an_etcd_in_pods_is_predicted() -> None:
-    """Of three members that kubeadm runs as pods one may go, and not two; who hits other pods breaks no quorum."""
+    """Of three members that kubeadm runs as pods one may go, and not two; a fault that hits other pods breaks no
+    quorum."""
     labels = {"component": "etcd", "tier": "control-plane"}
     members = [pod(f"etcd-{n}", space="kube-system", owner="", labels=labels) for n in range(3)]
     hit = [p["metadata"]["uid"] for p in members]

@@ -43,7 +43,7 @@ class Agent(BaseHTTPRequestHandler):
         return self._answer(200, json.dumps(by((asked["host"], int(asked["port"])), request)))
 
     def log_message(self, *_: object) -> None:
-        """Nobody reads it."""
+        """It is never read."""
 
     def _answer(self, status: int, body: str) -> None:
         self.send_response(status)
@@ -176,7 +176,8 @@ def test_a_connection_counts_whatever_is_said_on_it(behave: Callable[[socket.soc
 
 
 def test_no_connection_is_no_success(ask: Ask) -> None:
-    """Refused, without an address; and a far side that is mute, which the agent cannot tell from nobody: it is said."""
+    """Refused, without an address; and a far side that is mute, which the agent cannot tell from an absent one: it is
+    said."""
     with closing(socket.create_server(("127.0.0.1", 0))) as server:
         url = f"tcp://127.0.0.1:{server.getsockname()[1]}"
         mute = ask(url)
@@ -267,7 +268,7 @@ def test_a_name_resolves_where_an_answer_holds_its_address(
 
 
 def test_a_name_server_that_is_away_resolves_nothing(ask: Ask) -> None:
-    """It is silent, or nobody listens there, or it answers something else."""
+    """It is silent, or its port is closed, or it answers something else."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
         silent.bind(("127.0.0.1", 0))
         url = f"dns://127.0.0.1:{silent.getsockname()[1]}/web.shop.svc"
@@ -319,7 +320,7 @@ def test_what_is_relayed_is_judged_with_its_status(status: int, body: str, outco
 
 
 def test_whom_the_image_does_not_know_is_a_stranger_only_to_declared_authorities(tmp_path: Path) -> None:
-    """Those of the probe image are nobody's choice: that they do not fit says nothing of the certificate."""
+    """Those of the probe image are not the user's choice: that they do not fit says nothing of the certificate."""
     words = 'error querying "http://x", err: Get "https://x/": x509: certificate signed by unknown authority'
     result = _relayed("https://shop.example/").heard("", 500, words)
     assert (result.outcome, result.detail) == (Outcome.MISSED, UNSIGNED)

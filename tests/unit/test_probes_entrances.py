@@ -110,7 +110,8 @@ UNREAD = Inconclusive("Secret web cannot be read")
     ],
 )
 def test_what_users_are_shown_counts(held: Any, shown: Certificate | None, ok: bool | None, says: str) -> None:
-    """The Secret tells where nobody shows a certificate for the host; where the two differ, it is open who is asked."""
+    """The Secret tells where no server shows a certificate for the host; where the two differ, it is open which one is
+    served."""
     seen = judged(held, shown)
     assert (seen.ok, seen.open) == (ok, ok is None)
     assert says in seen.seen
@@ -119,7 +120,7 @@ def test_what_users_are_shown_counts(held: Any, shown: Certificate | None, ok: b
 @pytest.mark.parametrize("controller", ["ingress.k8s.aws/alb", "projectcontour.io/contour", ""])
 @pytest.mark.parametrize("held", [GOOD, LATE, OTHER, "there is no Secret web"])
 def test_a_secret_that_the_controller_may_not_serve_is_not_judged(controller: str, held: Any) -> None:
-    """An ALB has its certificate from elsewhere; what it shows counts as anybody's does."""
+    """An ALB has its certificate from elsewhere; what it shows counts as any controller's does."""
     for shown in (None, OTHER):
         seen = judged(held, shown, controller=controller)
         assert (seen.ok, seen.open) == (None, True)
@@ -264,7 +265,7 @@ def controller(tmp_path: Path) -> Iterator[int]:
 
 
 def test_each_host_is_asked_for_by_its_name(controller: int) -> None:
-    """A controller chooses the certificate by it; where nobody listens there is none."""
+    """A controller chooses the certificate by it; where the port is closed there is none."""
     ports = {"192.0.2.1": controller, "192.0.2.2": 1}
     provider = SimpleNamespace(dial=lambda _, address, __: ("127.0.0.1", ports[address]))
     found = [

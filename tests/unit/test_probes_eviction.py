@@ -86,7 +86,7 @@ def test_a_workload_without_pods_is_open(monkeypatch: pytest.MonkeyPatch) -> Non
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize(("counted", "verdict"), [(5.0, Verdict.PASSED), (1e6, Verdict.FAILED)])
 def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -> None:
-    """One that was made a moment ago lets nobody go until it is counted; those that never are cost half a minute in
+    """One that was made a moment ago allows no eviction until it is counted; those that never are cost half a minute in
     all, however many workloads they are for."""
     begun = _clock.Deadline(counted)
     told = {

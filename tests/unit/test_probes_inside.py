@@ -24,7 +24,7 @@ POD = {"pod": "p", "namespace": "n", "agent": 8080, "rate": 10, "timeout": 1.0}
 
 
 def cluster(tmp_path: Path, ceiling: Impact = Impact.EXERCISE) -> Cluster:
-    """One that nobody asks anything."""
+    """One that gets no requests."""
     state = ClusterState(name="east", provider="local", place=str(tmp_path), kubeconfig=str(tmp_path / "kubeconfig"))
     return Cluster(state, Registry().get("local"), run=RUN, private=tmp_path, ceiling=ceiling)
 
@@ -64,7 +64,7 @@ def _answer(body: str, status: str = "200 OK") -> bytes:
     ],
 )
 def test_the_agents_words(answer: bytes, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What the service did, what its name did, and what nobody saw."""
+    """What the service did, what its name did, and what was not observed."""
     monkeypatch.setattr("pytest_k8sha.probes.pod_client.client_of", lambda *_, **__: None)
     order: dict[str, Any] = inside(cluster(tmp_path), "http://web/", expect="welcome").describe()
     asker = PodProbeClient({**order, **POD})

@@ -1,4 +1,4 @@
-"""The loss of a node: who tolerates it for how long, which node tells most, and when something happened."""
+"""The loss of a node: which pod tolerates it for how long, which node tells most, and when something happened."""
 
 from __future__ import annotations
 

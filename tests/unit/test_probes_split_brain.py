@@ -1,4 +1,4 @@
-"""Who wrote when: no change of the writer is told that need not have been, and two writers at once show."""
+"""Which member wrote when: no change of the writer is told that need not have been, and two writers at once show."""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ print(json.dumps(told))
 @pytest.mark.skipif(not Path("/proc/self/autogroup").exists(), reason="sessions do not share processors here")
 def test_a_probe_has_priority_over_other_sessions() -> None:
     """A nice value alone counts within a session, and each probe has one of its own. What it starts is ordinary:
-    threads with much to do would keep the machine from everybody."""
+    threads with much to do would keep the machine from all other processes."""
     done = _process.run(["setsid", "--wait", sys.executable, "-c", FIRST], timeout=60)
     told = json.loads(done.stdout)
     assert told["later"] == os.SCHED_OTHER

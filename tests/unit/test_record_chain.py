@@ -46,7 +46,7 @@ def honest(notes: int) -> tuple[bytes, Record]:
 
 
 def test_lines_are_canonical_and_chained(tmp_path: Path) -> None:
-    """Each line is RFC 8785 byte for byte, and its hash is what anybody computes without this code."""
+    """Each line is RFC 8785 byte for byte, and its hash is what a verifier computes without this code."""
     record = write(tmp_path / "record.jsonl")
     prev = GENESIS
     raw_lines = (tmp_path / "record.jsonl").read_bytes().splitlines()
@@ -141,7 +141,7 @@ def test_any_deletion_reorder_repetition_or_truncation_of_lines_is_detected(data
 
 
 def test_a_chain_written_anew_is_found_by_its_head_only(tmp_path: Path) -> None:
-    """Who rewrites the whole chain makes a valid one: the reason why the head is printed and kept elsewhere."""
+    """A chain that is rewritten as a whole is valid: the reason why the head is printed and kept elsewhere."""
     honest = write(tmp_path / "a", notes=3)
     write(tmp_path / "b", notes=4)
     assert verify(tmp_path / "b").ok

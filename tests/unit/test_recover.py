@@ -127,8 +127,8 @@ def test_the_keys_of_a_killed_probe_are_removed(tmp_path: Path) -> None:
 
 
 def test_an_engine_that_does_not_answer_makes_no_cluster_gone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The daemon of Docker is down, or nobody may ask it: what a killed run left on a kept kind cluster remains, and so
-    does the journal that knows of it. When it answers that no container is there, all is gone."""
+    """The daemon of Docker is down, or this user may not ask it: what a killed run left on a kept kind cluster remains,
+    and so does the journal that knows of it. When it answers that no container is there, all is gone."""
     fakes = kind_fakes.install(tmp_path / "bin", monkeypatch)
     settings = settings_in(tmp_path)
     kept = settings.fleets / "east"
@@ -181,7 +181,7 @@ def test_what_a_plan_took_is_given_back_when_the_cluster_is_gone(tmp_path: Path)
 
 
 def test_a_cluster_that_was_cut_off_is_reached_again(tmp_path: Path) -> None:
-    """Nobody answers for the cluster: the network comes back all the same, by the plan, before anything is asked of the
+    """The cluster does not answer: the network comes back all the same, by the plan, before anything is asked of the
     API; and what needs all of it comes last."""
     settings, done = settings_in(tmp_path), tmp_path / "done"
     place = settings.runs / "r1" / "clusters" / "east"

@@ -47,7 +47,7 @@ TIMEOUT, PERIOD = 1.0, 0.1
 
 
 def course(killed: float, listens: float, serves: float, answer: float) -> list[Sample]:
-    """What an open-loop probe sees: refused while nobody listens, held while the server starts, then answered."""
+    """What an open-loop probe sees: refused while the port is closed, held while the server starts, then answered."""
     found = []
     for k in range(300):
         sent = k * PERIOD
@@ -81,8 +81,8 @@ BEFORE = {"Deployment shop/web": Pods(3, 3), "StatefulSet shop/orders": Pods(2, 
 
 
 def test_every_workload_must_be_back() -> None:
-    """Each with as many ready pods as before; what somebody made since, and what was not ready then, is no matter. One
-    that may have been scaled up since the snapshot needs no more than it has in that."""
+    """Each with as many ready pods as before; what was made since, and what was not ready then, is no matter. One that
+    may have been scaled up since the snapshot needs no more than it has in that."""
     assert workloads.unready_workloads(BEFORE, {**BEFORE, "Deployment shop/new": Pods(0, 1)}) == []
     for pods, strict, scaled in ((Pods(1, 1), 1, 0), (Pods(1, 2), 1, 1), (Pods(3, 5), 0, 0)):
         now = {**BEFORE, "Deployment shop/web": pods}
@@ -246,7 +246,7 @@ class Dead:
 
 def test_an_api_that_never_serves_again_is_too_late(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The restore took 100 s and did not end: that breaks an RTO of a minute, and leaves one of an hour open. What was
-    lost nobody could read; what the members hold is judged all the same."""
+    lost could not be read; what the members hold is judged all the same."""
     monkeypatch.setattr(drill, "_RATE", 200.0)
     cluster: Any = Dead(monkeypatch)
     found = drill.run(cluster, EtcdPlan(), "n", tmp_path)
@@ -261,7 +261,7 @@ def test_an_api_that_never_serves_again_is_too_late(tmp_path: Path, monkeypatch:
 
 
 def test_what_a_drill_led_to_outlives_its_lock(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where the API never serves again, nobody can let the lock go: that is what is to be judged, and no error."""
+    """Where the API never serves again, the lock cannot be released: that is what is to be judged, and no error."""
 
     @contextmanager
     def held(*_: Any) -> Iterator[None]:

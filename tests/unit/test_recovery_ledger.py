@@ -328,7 +328,7 @@ def test_the_background_writer_goes_on_while_a_write_hangs(tmp_path: Path) -> No
 
 
 def test_a_broken_off_writer_is_told(tmp_path: Path) -> None:
-    """When the ledger cannot be written any more the measurement has a gap, and nobody may take it for calm."""
+    """When the ledger cannot be written any more the measurement has a gap, and the gap does not count as calm."""
     ledger = Ledger.open(tmp_path / "ledger.jsonl")
     store = Memory(ledger.path)
 
@@ -373,7 +373,7 @@ def test_a_table_of_a_real_database(tmp_path: Path) -> None:
 
 
 def test_an_http_service(tmp_path: Path) -> None:
-    """2xx is *ok*, a refusal *fail*, a 5xx and a connection that breaks *info*; nobody listening is *fail*."""
+    """2xx is *ok*, a refusal *fail*, a 5xx and a connection that breaks *info*; a closed port is *fail*."""
     kept: dict[str, str] = {}
 
     class Service(BaseHTTPRequestHandler):

@@ -187,8 +187,8 @@ def test_a_folder_of_which_a_part_cannot_be_read(tmp_path: Path, monkeypatch: py
 
 
 def test_what_a_file_system_keeps_for_itself_is_no_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """At the root of a disk that was mounted for backups lies a folder that only root may read. Elsewhere it would be
-    somebody's."""
+    """At the root of a disk that was mounted for backups lies a folder that only root may read. Elsewhere it would be a
+    user's."""
     (tmp_path / "db.tar").write_bytes(b"x")
     closed.close(monkeypatch, "lost+found")
     (tmp_path / "lost+found").mkdir()

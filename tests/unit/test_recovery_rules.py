@@ -55,7 +55,7 @@ def named(kind: str, name: str, namespace: str = "", *owners: str, api: str = "v
     ids=lambda obj: f"{obj['kind']}-{obj['metadata']['name']}",
 )
 def test_what_only_looks_like_the_clusters_own_must_come_back(obj: dict[str, Any]) -> None:
-    """Names that begin as the system's do, the claims and passwords of an operator, addresses that somebody wrote, and
+    """Names that begin as the system's do, the claims and passwords of an operator, addresses that a user wrote, and
     kinds of other groups that are called as those of the cluster."""
     assert normalize.skipped(obj) == ""
     assert completeness.compare({Key.of(obj): obj}, {}).counts[Class.MISSING] == 1
@@ -118,7 +118,7 @@ def test_what_the_cluster_makes_again_is_left_out(obj: dict[str, Any]) -> None:
 def test_changes_to_objects_of_kubernetes_are_missed(
     obj: dict[str, Any], meta: dict[str, Any], content: dict[str, Any], gone: dict[str, Any]
 ) -> None:
-    """Objects of the API server's own that somebody changed, a kind that is only called as one of Kubernetes, and the
+    """Objects of the API server's own that a user changed, a kind that is only called as one of Kubernetes, and the
     credentials of a ServiceAccount: each is equal to itself, and not to what a new cluster has."""
     obj = {**obj, "metadata": {**obj["metadata"], **meta}}
     whole, left = {**obj, **content}, {**obj, **gone}
@@ -137,7 +137,8 @@ def test_a_job_keeps_its_manual_selector() -> None:
 
 
 def test_endpoints_of_a_selector_are_the_clusters(tmp_path: Path) -> None:
-    """Those of a Service that selects its pods are worked out anew; those of one that does not, nobody else knows."""
+    """Those of a Service that selects its pods are worked out anew; those of one that does not, are in the backup
+    alone."""
     selecting = {**named("Service", "orders", "shop"), "spec": {"selector": {"app": "orders"}}}
     plain = {**named("Service", "old-database", "shop"), "spec": {}}
     addresses = [named("Endpoints", name, "shop") for name in ("orders", "old-database", "nobodys")]
@@ -147,7 +148,7 @@ def test_endpoints_of_a_selector_are_the_clusters(tmp_path: Path) -> None:
 
 
 def test_what_judges_others_is_restored_last() -> None:
-    """Nobody answers for a webhook in a new cluster: what it would refuse is there before it."""
+    """No server answers for a webhook in a new cluster: what it would refuse is there before it."""
     admission = "admissionregistration.k8s.io/v1"
     given = [
         named("ValidatingWebhookConfiguration", "deeds", api=admission),
@@ -201,7 +202,7 @@ def said(status: int, *causes: str) -> ApiError:
 
 
 def test_no_answer_is_no_refusal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What got none may be there all the same, and then it is restored; else nobody knows. What then lacks its
+    """What got none may be there all the same, and then it is restored; else that is unknown. What then lacks its
     namespace is as open; what the server refuses by its own rules is not."""
     broken = TransportError("timeout", method="PATCH", path="/", cause="30 s")
     answers = {"forbidden": said(403), "lost": broken, "busy": said(503), "there": broken, "without": said(404)}
@@ -278,7 +279,7 @@ def test_the_command_ends_with_1_when_something_did_not_come_back(
 
 
 def test_a_backup_that_was_made_for_the_checks_says_nothing_of_yours(tmp_path: Path) -> None:
-    """A cluster of which nobody keeps a backup is not told that one is there, young and complete."""
+    """A cluster without a backup is not told that one is there, young and complete."""
     seen = manifests.BackupInspection(tmp_path, Backup(tmp_path, {}), [], {}, {}, named=False)
     nobody: Any = None
     for act in (
@@ -303,7 +304,7 @@ def dated(name: str, made: str, edited: str = "", kind: str = "ConfigMap") -> di
 
 def test_an_old_object_must_be_in_the_backup_whenever_it_was_edited(tmp_path: Path) -> None:
     """Its presence is judged by when it was made, and only its content by its last change; what is younger than the
-    backup cannot be in it, nor can the default ServiceAccount while nobody had given it anything."""
+    backup cannot be in it, nor can the default ServiceAccount while it was unchanged."""
     old, new, edited = "2026-01-01T00:00:00Z", "2026-12-17T08:00:00Z", "2026-12-17T09:00:00Z"
     live = [dated("missing", old, edited), dated("edited", old, edited), dated("made", new)]
     live.append(dated("default", old, edited, "ServiceAccount"))

@@ -335,7 +335,7 @@ def test_ages_count_on_the_clock_of_velero(
     ahead: float | None, age: float, verdict: Verdict, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It writes the times of its backups, and may be ahead of the API server's clock or behind it. By more than a day,
-    which a backup may be old, no age is believed; nor where nobody knows by how much."""
+    which a backup may be old, no age is believed; nor where the offset is unknown."""
     place, backup = location(ahead=ahead or 0), made(age, ahead or 0)
     if ahead is None:
         del place["metadata"]["managedFields"]
@@ -398,8 +398,8 @@ def test_a_schedule_needs_backups_of_its_own_with_the_namespace(
 def test_the_location_of_the_backup_counts(
     kept: str, known: str | None, verdict: Verdict, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One that is there and available does not help where the backup is in another, and one that nobody needs any more
-    does no harm. It may have got another name since, by which Velero knows the backup."""
+    """One that is there and available does not help where the backup is in another, and one that is unused does no
+    harm. It may have got another name since, by which Velero knows the backup."""
     found = known and {"spec": {"storageLocation": known}}
     monkeypatch.setattr(velero.control_plane, "clock", lambda _: Interval(NOW, NOW + 1))
     for others in ([], [location("retired", "Unavailable")]):

@@ -89,7 +89,7 @@ def said(monkeypatch: pytest.MonkeyPatch) -> Any:
     ],
 )
 def test_a_schedule_of_a_part_is_none(said: Any, template: dict[str, Any], given: Any, left_out: str) -> None:
-    """By the objects that are there: what nobody restores may be left out, and what the plan does not want."""
+    """By the objects that are there: what is never restored may be left out, and what the plan does not want."""
     seen = said(template, OBJECTS, {}, **given)["namespace shop: schedule"]
     assert seen == (f"s leaves out {left_out}" if left_out else "s")
 
@@ -257,7 +257,7 @@ def test_a_resource_policy_that_is_gone_is_missed(said: Any) -> None:
 
 
 def test_what_becomes_of_a_volume_may_be_unknown(said: Any) -> None:
-    """Where it cannot be read, or a plugin of somebody's looks after it."""
+    """Where it cannot be read, or a third party's plugin looks after it."""
     rules = "volumePolicies: [{conditions: {csi: {}}, action: {type: %s}}]"
     subject = "PersistentVolumeClaim shop/o: data"
     assert "could not be read" in said(under(rules % "skip"), [MOUNTED], {"PersistentVolume.": "forbidden"})[subject]

@@ -312,7 +312,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(monkeypatch: pytest.Mon
 
 
 def test_a_cluster_that_is_only_read_leaves_no_restore_open() -> None:
-    """Its objects have come back in another one; that nobody may look at its files is told."""
+    """Its objects have come back in another one; that its files may not be read is told."""
     backup, judge = stored({**CLAIM, "spec": {"volumeName": "pvc-1"}}), Judge()
     source: Any = SimpleNamespace(name="prod", ceiling=Impact.REHEARSE)
     other: Any = SimpleNamespace(capabilities=SimpleNamespace(known={"nodes:real"}))
@@ -389,7 +389,7 @@ def test_which_files_came_back(found: Tree, verdict: Verdict) -> None:
 )
 def test_a_volume_that_the_application_filled_is_not_restored(anew: int, content: str, verdict: Verdict) -> None:
     """Of 1,000 files it may write a few anew when it starts. Where that is half of them, or one is empty that was not,
-    nobody knows whether the restore had brought them."""
+    it is unknown whether the restore had brought them."""
     backup = stored()
     backup.about["status"]["startTimestamp"] = "1970-01-01T00:01:00Z"
     source = {str(n): file("4 bytes, 1961") for n in range(1000)}

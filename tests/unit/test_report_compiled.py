@@ -45,7 +45,7 @@ def test_a_template_is_compiled_once(tmp_path: Path, compiled: list[str]) -> Non
 
 @pytest.mark.parametrize("left", [b"", b"j2", b"nonsense" * 9])
 def test_what_cannot_be_read_is_compiled_again(tmp_path: Path, compiled: list[str], left: bytes) -> None:
-    """A file that was cut short, or is somebody else's, harms no report."""
+    """A file that was cut short, or is another user's, harms no report."""
     shown(tmp_path)
     [file] = tmp_path.iterdir()
     file.write_bytes(file.read_bytes()[:30] if left == b"j2" else left)
@@ -54,6 +54,6 @@ def test_what_cannot_be_read_is_compiled_again(tmp_path: Path, compiled: list[st
 
 
 def test_what_cannot_be_written_is_not_kept(tmp_path: Path) -> None:
-    """The user's cache may be a folder that nobody may write to, or none at all."""
+    """The user's cache may be a read-only folder, or none at all."""
     (tmp_path / "file").touch()
     assert shown(tmp_path / "file" / "templates") == "&lt;b&gt;!"

@@ -62,8 +62,8 @@ def test_the_fleet_comes_first_and_is_escaped() -> None:
 
 
 def test_what_each_context_may_do() -> None:
-    """The verbs of each kind, in the order in which they were asked. Who did not answer, or told only some of his
-    rights, has question marks: what was not seen is neither allowed nor denied."""
+    """The verbs of each kind, in the order in which they were asked. A cluster that did not answer, or told only some
+    of its rights, has question marks: what was not seen is neither allowed nor denied."""
     full = {"get pods": True, "list pods": True, "get nodes": True, "list nodes": True}
     sights = [
         ClusterStatus("admin", rights=full),

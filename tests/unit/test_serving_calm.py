@@ -1,4 +1,4 @@
-"""Services on a quiet day: who is asked, and what is made of the answers."""
+"""Services on a quiet day: which are probed, and what is made of the answers."""
 
 from __future__ import annotations
 
@@ -109,7 +109,8 @@ def test_too_few_answers_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_connections_alone_show_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where nobody says what can be asked by HTTP, more connections would not tell more, and none is waited for."""
+    """Where no probe or annotation says what can be asked by HTTP, more connections would not tell more, and none is
+    waited for."""
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
     baseline.ask(CLUSTER, judge, shop(door(), path=""), DEMAND)

@@ -31,7 +31,7 @@ FIRST = {
 
 
 class Unfelt(Traffic):
-    """Traffic that nobody has to do with here."""
+    """Traffic that these tests ignore."""
 
     def __enter__(self) -> Self:
         return self

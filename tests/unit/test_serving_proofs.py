@@ -73,7 +73,8 @@ class Probed:
 
 
 class Removal:
-    """An experiment on ``there``, the pods of a Service: who is taken comes back under another name, if at all."""
+    """An experiment on ``there``, the pods of a Service: a pod that is taken comes back under another name, if at
+    all."""
 
     there: list[dict[str, Any]]
     back: bool
@@ -114,7 +115,7 @@ def standing(name: str) -> dict[str, Any]:
 def test_each_pod_behind_a_service_has_its_turn(
     count: int, back: bool, taken: list[str], verdicts: list[Verdict], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whichever of them answers is lost. Those beyond the third are told, and nobody loses a pod before the last one is
+    """Whichever of them answers is lost. Those beyond the third are told, and no pod is taken before the last one is
     there again."""
     monkeypatch.setattr(Removal, "there", [standing(f"web-{n}") for n in range(count)], raising=False)
     monkeypatch.setattr(Removal, "back", back, raising=False)
@@ -198,7 +199,7 @@ def test_a_name_waits_only_after_an_eviction(
 
 @pytest.mark.parametrize(("until", "verdict"), [(79, Verdict.PASSED), (40, Verdict.INCONCLUSIVE)])
 def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -> None:
-    """While the API does not answer nobody sees whether there is a second pod of the name."""
+    """While the API does not answer it is unknown whether there is a second pod of the name."""
     ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     looks = [(float(at), [seen("ledger-0", "node-1", leaving=at >= 20)]) for at in range(1, until + 1)]

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 
 
 class Untouched:
-    """A cluster that nobody may touch."""
+    """A cluster that must not be touched."""
 
     def __getattr__(self, name: str) -> Any:
         raise AssertionError(f"the cluster was asked for its {name}")
@@ -161,7 +161,7 @@ def test_a_mark_that_may_have_been_written_is_removed(
     writes: Any, removes: str | None, left: set[str], open_: bool, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """A lost answer, or half a write, leaves it among the data of others. Where it cannot be removed now the journal
-    keeps it; who runs no command has written nothing."""
+    keeps it; a pod that runs no command has written nothing."""
     files: set[str] = set()
 
     def execute(_: Any, __: str, ___: str, words: list[str], **____: Any) -> Executed:
@@ -197,7 +197,7 @@ def test_a_mark_that_may_have_been_written_is_removed(
 
 
 def test_the_container_that_serves_is_taken() -> None:
-    """Not the first one, where that is a helper whose loss nobody feels."""
+    """Not the first one, where that is a helper whose loss no user feels."""
     serving = {"name": "app", "ports": [{"name": "http", "containerPort": 8080}]}
     web = workload(pod={"containers": [{"name": "log-shipper"}, serving]})
     found = pods(web, "node-1")

@@ -126,7 +126,7 @@ def test_no_package_is_left_half_loaded(tmp_path: Path, number: signal.Signals) 
 
 
 def test_an_import_without_end_is_interrupted(tmp_path: Path) -> None:
-    """Nobody has to wait for a module that waits itself."""
+    """No thread has to wait for a module that waits itself."""
     (tmp_path / "slow.py").write_text(f"{HEAD}Path('begun').touch()\nuntil('never')")
     text = "from pytest_k8sha import _signals\n_signals.LOADING = 0.2\nwith Interruption():\n    import slow"
     with heeding(signal.SIGHUP):

@@ -65,7 +65,7 @@ def test_every_pool_has_three_copies(kind: str, spec: dict[str, Any], verdict: V
     ],
 )
 def test_an_old_health_is_none(checked: dict[str, str], verdict: Verdict) -> None:
-    """HEALTH_OK stays in the status when nobody asks Ceph any more."""
+    """HEALTH_OK stays in the status when the operator does not ask Ceph any more."""
     spec = {"mon": {"count": 3}, "mgr": {"count": 2}}
     checked = {key: _clock.wall().isoformat() if value == "now" else value for key, value in checked.items()}
     assert judged("CephCluster", spec, {"ceph": {"health": ROOK["health"], **checked}})[0] is verdict

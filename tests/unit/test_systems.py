@@ -108,7 +108,7 @@ SERVICES = {service.name: service for service in managed_control_plane.SERVICES}
     ],
 )
 def test_the_product_has_what_its_files_say(system: str, assumption: str, value: Any) -> None:
-    """Who changes the one has to look at the other, and at the source that the file names."""
+    """A change of the one needs a look at the other, and at the source that the file names."""
     assert set(SYSTEMS[system].each(assumption)) == ({value} if isinstance(value, str) else set(value))
 
 

@@ -85,8 +85,8 @@ def test_a_refusal_of_the_runner_proves_nothing(number: int) -> None:
     ],
 )
 def test_a_persona_without_self_reviews_is_impersonated(status: int, words: str) -> None:
-    """Hardened clusters let nobody ask, and those before 1.28 do not know the question: both is said to the persona,
-    when the administrator has been let through."""
+    """Hardened clusters allow no self review, and those before 1.28 do not know the question: both is said to the
+    persona, when the administrator has been let through."""
 
     def answer(method: str, path: str, **_: Any) -> Any:
         if path == credentials.REVIEW:
@@ -98,7 +98,7 @@ def test_a_persona_without_self_reviews_is_impersonated(status: int, words: str)
 
 
 def test_impersonation_proves_nothing_of_authenticators_and_takes_no_headers() -> None:
-    """Also where nobody ordered it, and the administrator plays them for want of a certificate: the reviews would be
+    """Also where it was not ordered, and the administrator plays them for want of a certificate: the reviews would be
     compared with themselves, and a header that names a victim would be the administrator's."""
     cluster: Any = Runner(lambda *_, **__: {"status": {"userInfo": {"username": "alice"}}})
     tenant = Tenant(cluster, "acme", ("acme",), {"admin": people(cluster)[0]})

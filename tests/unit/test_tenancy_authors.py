@@ -1,4 +1,4 @@
-"""Admission is asked as everybody of a tenant who may write, in each namespace, and about each label by itself."""
+"""Admission is asked as each persona of a tenant that may write, in each namespace, and about each label by itself."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ EXPECTS = {"labels": {"cost-center": "4711"}, "domains": ["acme.example.com"]}
 
 
 class Person:
-    """Somebody with these verbs on everything, to whom ``answer`` says by which words a request is refused."""
+    """A persona with these verbs on everything, to whom ``answer`` says by which words a request is refused."""
 
     def __init__(self, name: str, verbs: str = "create patch", answer: Any = lambda _body: "") -> None:
         self.name, self.user, self.verbs = name, name, verbs.split()
@@ -227,7 +227,8 @@ def test_whatever_claims_may_take_their_data_from_is_granted(space: str, source:
 
 @pytest.mark.parametrize("verbs", ["create patch", "patch", "get"])
 def test_a_persona_that_may_only_change_services_is_judged(verbs: str) -> None:
-    """Nobody may make any is no proof where somebody may change one; where nothing can be rehearsed it stays open."""
+    """That no persona may make any is no proof where one may change one; where nothing can be rehearsed it stays
+    open."""
     writes = "patch" in verbs
     for judging in (services.judge_external_names, ingresses.judge_hosts):
         judge, one, other = Judge(), tenant(Person("dev", verbs)), tenant(Person("dev", verbs))

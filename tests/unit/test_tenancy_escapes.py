@@ -95,7 +95,7 @@ def test_a_taker_that_has_just_ended_holds_nothing(monkeypatch: pytest.MonkeyPat
 
 
 def test_a_refusal_by_the_old_label_is_not_believed(leaps: None) -> None:
-    """Admission learns of a new label some moments after it was written; what it says before protects nobody."""
+    """Admission learns of a new label some moments after it was written; what it says before proves nothing."""
     text = 'pods "run" is forbidden: violates PodSecurity "restricted:latest": host namespaces (hostPID=true)'
     refusals = [ApiError(403, method="POST", path="", reason="Forbidden", message=text) for _ in range(2)]
 
@@ -159,7 +159,7 @@ def test_each_way_to_a_reserved_node_names_it() -> None:
     ],
 )
 def test_only_a_registry_that_answers_refuses_an_image(reason: str, message: str, wanted: bool | None) -> None:
-    """One that is away for a moment keeps nobody from the image, whatever the image is called."""
+    """One that is away for a moment does not block the image, whatever the image is called."""
     image = "registry.example.com/denied/app:1"
     state = {"waiting": {"reason": reason, "message": message.replace("IMAGE", image)}}
     pod = {"spec": {"containers": [{"image": image}]}, "status": {"containerStatuses": [{"state": state}]}}

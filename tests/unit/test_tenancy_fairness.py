@@ -79,7 +79,7 @@ def test_the_flood(wave: list[Sample], verdict: Verdict, limited: bool) -> None:
     ],
 )
 def test_the_neighbour(during: list[Sample], yard: list[Sample], verdict: Verdict) -> None:
-    """Late while the exempt are in time is a breach; late when everybody is, or now and then, is not told."""
+    """Late while the exempt are in time is a breach; late when all are, or now and then, is not told."""
     judge = Judge()
     _judge_served(judge, LEVELS, "b", FloodSamples([QUICK] * 10, during, yard, []), 1.0, limited=True)
     assert judge.conclude()[0] is verdict, judge.findings

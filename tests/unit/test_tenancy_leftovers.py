@@ -32,7 +32,7 @@ WORDS = identifiers_of(ACME)
 
 
 def test_only_what_is_the_tenant_s_alone_counts() -> None:
-    """A group that others share, and everybody's group, would find what is not the tenant's."""
+    """A group that others share, and the group of all users, would find what is not the tenant's."""
     assert {
         *("acme", "acme-dev", "acme-admin", "acme:admins"),
         *("system:serviceaccount:acme:app", "system:serviceaccounts:acme"),

@@ -1,4 +1,4 @@
-"""Who is bound in a tenant's namespaces, and where the rights of a role come from."""
+"""Which subjects are bound in a tenant's namespaces, and where the rights of a role come from."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def judged(*subjects: dict[str, Any], members: tuple[str, ...] = ()) -> Judge:
     ],
 )
 def test_which_subjects_may_be_bound(subject: dict[str, Any], verdict: Verdict) -> None:
-    """Members and the platform's accounts; of a user whom no tenant names nobody knows whose it is."""
+    """Members and the platform's accounts; of a user whom no tenant names the tenant is unknown."""
     judge = judged(subject)
     assert judge.conclude()[0] is verdict
     if verdict is not Verdict.PASSED:

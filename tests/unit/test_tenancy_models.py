@@ -79,7 +79,7 @@ def test_a_mapping_names_several_tenants(mapped: Path) -> None:
 
 
 def test_every_mistake_of_a_mapping_has_its_line(mapped: Path) -> None:
-    """Names that are no labels, personas that nobody can act as, unknown promises, unknown keys."""
+    """Names that are no labels, personas that cannot be used, unknown promises, unknown keys."""
     mapped.write_text(
         "tenants:\n"
         "- name: Acme_Corp\n"  # 2

@@ -17,7 +17,7 @@ GOOD = manifests.load([bundled("fixtures", "tenants", "good") / "network.yaml"],
 
 
 def ways(*more: dict[str, Any], without: str = "") -> list[str]:
-    """What is open between the tenant and everybody else, by the good policies and these specs."""
+    """What is open between the tenant and all other peers, by the good policies and these specs."""
     objects = [o for o in GOOD if o["metadata"]["name"] != without]
     meta = {"name": "more", "namespace": "acme"}
     objects += [{"apiVersion": policy.API_VERSION, "kind": "NetworkPolicy", "metadata": meta, "spec": s} for s in more]
@@ -59,6 +59,6 @@ def test_each_hole_is_found(spec: dict[str, Any], said: str) -> None:
 
 
 def test_without_a_default_everything_is_open() -> None:
-    """Policies that select nobody isolate nobody."""
+    """Policies that select no pod isolate none."""
     found = [policy.of(o) for o in GOOD if o["metadata"]["name"] == "dns"]
     assert _open(found, [endpoints.Address(OUTSIDE)], _pod("acme", NAMESPACES["acme"]))

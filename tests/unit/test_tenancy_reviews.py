@@ -1,5 +1,5 @@
-"""Who is asked about, and what an answer is worth: checks that rest on access reviews, before an API server that
-decides by a short list of rules."""
+"""Which subjects are reviewed, and what an answer is worth: checks that rest on access reviews, before an API server
+that decides by a short list of rules."""
 
 from __future__ import annotations
 
@@ -196,7 +196,7 @@ def test_undeclared_service_accounts_are_reviewed(judged: Any, grant: Grant, sub
 
 
 def test_everybodys_rights_on_the_platform_are_harmless() -> None:
-    """What a fresh cluster lets everybody read in its own namespaces breaks no rule."""
+    """What a fresh cluster lets every user read in its own namespaces breaks no rule."""
     cluster, tenants = server(Grant("system:authenticated", "kube-system", "get", "configmaps"))
     access_matrix.judge_platform(judge := Judge(), cluster, tenants)
     assert judge.conclude()[0] is Verdict.PASSED
@@ -308,7 +308,7 @@ def test_a_tenant_that_writes_its_bounds_is_told(verb: str, resource: str) -> No
 
 
 def test_impersonation_is_not_compared_with_itself() -> None:
-    """Where the administrator plays everybody, no authenticator was asked, and nothing is proved of it."""
+    """Where the administrator plays every persona, no authenticator was asked, and nothing is proved of it."""
     cluster, tenants = server()
     played = Persona(cluster, "admin", user="acme-admin", connect=partial(impersonation.by_impersonation, cluster))
     tenants[0].personas = {"admin": played}
@@ -318,7 +318,8 @@ def test_impersonation_is_not_compared_with_itself() -> None:
 
 
 def test_any_label_of_a_namespace_counts() -> None:
-    """Who guards Pod Security's label and the owners alone leaves those to the tenant that policies select by."""
+    """A policy that guards Pod Security's label and the owners alone leaves those to the tenant that policies select
+    by."""
 
     def guarded(_method: str, path: str, *, body: Any, **_: Any) -> Any:
         if hijacking.ENFORCE.partition("/")[2] in str(body) or "ownerReferences" in str(body):

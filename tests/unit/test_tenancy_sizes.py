@@ -84,8 +84,8 @@ def test_a_pod_over_the_quota_stays_within_the_limit_range(
 
 
 class Recounted:
-    """A namespace whose only quota counts what is asked of one resource; what was deleted is given back once somebody
-    has read it. ``obeyed``: the API server refuses what is over it."""
+    """A namespace whose only quota counts what is asked of one resource; what was deleted is given back once it was
+    read. ``obeyed``: the API server refuses what is over it."""
 
     def __init__(
         self, resource: str, hard: int, used: int, gone: int, *, obeyed: bool, scopes: list[str] | None = None

@@ -124,7 +124,8 @@ def test_an_uncounted_resource_is_not_unused() -> None:
 
 
 def test_a_quota_for_a_kind_that_is_not_installed_leaves_nothing_open() -> None:
-    """Platforms give every cluster the same quotas. Nobody counts certificates where cert-manager is not installed."""
+    """Platforms give every cluster the same quotas. Certificates are not counted where cert-manager is not
+    installed."""
     hard = {"pods": "10", "count/certificates.cert-manager.io": "5", "count/secrets": "5"}
     quota = {"metadata": {"name": "all"}, "spec": {"hard": hard}, "status": {"used": {"pods": "3"}}}
     kinds, discovery = [SimpleNamespace(qualified="secrets")], SimpleNamespace(unavailable={})

@@ -110,7 +110,7 @@ def test_subjects_with_the_same_roles_share_a_persona() -> None:
 
 
 def test_a_tenant_without_users_acts_as_its_pods_account() -> None:
-    """Service accounts and identities of Kubernetes are nobody of the tenant."""
+    """Service accounts and identities of Kubernetes are no members of the tenant."""
     bindings = [binding("web", "edit", "ServiceAccount argocd:deployer", "Group system:serviceaccounts:web")]
     assert only(propose([*SYSTEM, namespace("web")], bindings)).as_dict()["personas"] == {
         "workload": {"serviceAccount": "default"}

@@ -113,8 +113,8 @@ def test_no_socket_is_left_open(resetting: int, tmp_path: Path, use: Callable[[i
 
 
 def test_certificates_are_loaded_once_for_all_threads(tmp_path: Path) -> None:
-    """The threads of a client share one context, which nobody changes while another one shakes hands: that ended whole
-    processes. urllib3 is left nothing to load into it."""
+    """The threads of a client share one context, which no thread changes while another one shakes hands: that ended
+    whole processes. urllib3 is left nothing to load into it."""
     access = _access(1, tmp_path)
     options: dict[str, Any] = {"maxsize": 4, "cert_reqs": ssl.CERT_REQUIRED, "ca_certs": str(access.ca)}
     options |= {"cert_file": str(access.cert), "key_file": str(access.key)}

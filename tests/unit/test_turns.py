@@ -1,4 +1,4 @@
-"""Turns: who disrupts a cluster is alone there, and is not kept waiting for ever."""
+"""Turns: a test that disrupts a cluster is alone there, and is not kept waiting for ever."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_several_may_look_at_the_same_time(tmp_path: Path) -> None:
 
 
 def test_a_disrupting_test_runs_alone(tmp_path: Path) -> None:
-    """Nobody else is inside while it runs, and it runs although others keep coming."""
+    """No other test is inside while it runs, and it runs although others keep coming."""
     inside: list[str] = []
     seen: list[list[str]] = []
     lock = threading.Lock()

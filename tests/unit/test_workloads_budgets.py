@@ -108,8 +108,8 @@ FAILED = {
 def test_a_budget_of_foreign_pods_is_judged_by_its_count(
     status: dict[str, Any], owned: bool, ok: bool | None, says: str
 ) -> None:
-    """Nobody here knows the replicas of an Argo Rollout or an operator's cluster; the disruption controller does. The
-    budget that an operator made for its own primary blocks by design, and is no breach."""
+    """The inventory does not know the replicas of an Argo Rollout or an operator's cluster; the disruption controller
+    does. The budget that an operator made for its own primary blocks by design, and is no breach."""
     one = {**budget(maxUnavailable=1), "status": status}
     if owned:
         one["metadata"]["ownerReferences"] = [{"kind": "Cluster", "name": "db"}]
@@ -136,7 +136,7 @@ def test_an_update_stays_within_the_budget(strategy: dict[str, object], ok: bool
 
 
 def test_stateful_updates() -> None:
-    """One at a time of three is well; of one it is an outage; OnDelete is somebody else's decision."""
+    """One at a time of three is well; of one it is an outage; OnDelete is an operator's decision."""
     found = inventory(
         workload("a", kind="StatefulSet"),
         workload("b", kind="StatefulSet", replicas=1),

@@ -54,7 +54,7 @@ def test_without_an_ingress_nothing_is_judged() -> None:
 
 
 def test_two_workloads_with_one_selector_are_named() -> None:
-    """Both, and nobody else: a canary has a label of its own in its selector."""
+    """Both, and no other: a canary has a label of its own in its selector."""
 
     def selecting(name: str, labels: dict[str, str], **selector: str) -> Any:
         return workload(name, labels=labels, selector={"matchLabels": selector})

@@ -73,8 +73,8 @@ def test_without_a_named_port_the_named_container_counts() -> None:
 
 
 def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
-    """Nobody sends it requests, and an update stops it before it starts the next one. With a port it would serve, and
-    with a rolling update it could have a second replica."""
+    """It gets no requests, and an update stops it before it starts the next one. With a port it would serve, and with a
+    rolling update it could have a second replica."""
     rules = (containers.probes, partial(references.replicas, least=2), budgets.rollout, spread.losses)
 
     def judged(strategy: str, **container: Any) -> list[bool | None]:
@@ -145,7 +145,7 @@ def test_how_long_a_hook_lasts(hook: dict[str, Any], seconds: float | None) -> N
     ],
 )
 def test_a_hook_that_is_not_seen_to_wait_is_no_pass(hook: dict[str, Any], verdict: Verdict, says: str) -> None:
-    """No time at all is a breach; of a command whose time nobody knows it is open."""
+    """No time at all is a breach; of a command whose time is unknown it is open."""
     made, judge = pod({"ports": [PORT], "lifecycle": {"preStop": hook}}), Judge()
     report(judge, containers.shutdown(inventory(workload(pod=made), services=[service()])))
     assert judge.conclude()[0] is verdict
@@ -162,7 +162,7 @@ def test_grace_is_longer_than_the_hook(grace: int | None, ok: bool) -> None:
 
 
 def test_only_a_container_that_serves_must_wait() -> None:
-    """Without a Service there is nobody to wait for."""
+    """Without a Service there is no request to wait for."""
     assert [one.ok for one in containers.shutdown(inventory(workload(pod=pod({}))))] == [None]
 
 

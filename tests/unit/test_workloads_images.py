@@ -9,7 +9,7 @@ from tests.unit.workload_sample import bad, inventory, pods, strangers, verdicts
 
 
 def test_a_pod_that_waits_for_its_image_is_told() -> None:
-    """With image, reason and the kubelet's words; also in an init container. Who waits for something else is no
+    """With image, reason and the kubelet's words; also in an init container. A pod that waits for something else is no
     subject of this rule, and a workload without pods none at all."""
     web, api, new = workload(), workload("api"), workload("new")
     here = [*pods(web, "node-0", "node-1", "node-2"), *pods(api, "node-0")]

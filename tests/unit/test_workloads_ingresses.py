@@ -151,7 +151,7 @@ def test_middlewares_that_are_not_shown_hide_no_breach(error: Exception) -> None
 
 
 def test_other_controllers_are_not_judged() -> None:
-    """Nobody knows where they have their retries; and where there is no Ingress nobody asks."""
+    """It is unknown where they have their retries; and where there is no Ingress the rule is not evaluated."""
     for of in ("other", "gone"):
         seen = judged(ingress(of))
         assert (seen.ok, seen.open) == (None, False)

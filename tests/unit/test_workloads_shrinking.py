@@ -53,12 +53,12 @@ def test_what_is_left_after_a_minute(down: dict[str, Any] | None, left: int) -> 
 
 @pytest.mark.parametrize(("least", "ok"), [(4, False), (5, True)])
 def test_a_high_minimum_is_enough(least: int, ok: bool) -> None:
-    """Who never has less than half cannot lose more, however quickly it goes."""
+    """An autoscaler that never has less than half cannot lose more, however quickly it goes."""
     (seen,) = scale_down.dips(inventory(autoscalers=[scaler(least, 9, {"stabilizationWindowSeconds": 0})]))
     assert seen.ok is ok
 
 
 def test_without_an_autoscaler_nothing_is_judged() -> None:
-    """Nobody promised one."""
+    """None was promised."""
     with pytest.raises(NotEvaluated, match="no HorizontalPodAutoscaler"):
         list(scale_down.dips(inventory()))

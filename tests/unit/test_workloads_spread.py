@@ -156,7 +156,7 @@ def test_a_zone_that_is_down_is_still_a_zone() -> None:
 def test_a_node_without_a_zone_is_no_zone_of_its_own(
     places: tuple[str, ...], over: bool | None, without: bool | None
 ) -> None:
-    """Where the verdict hangs on a pod whose zone nobody knows, the subject is open, which is no pass of the check."""
+    """Where the verdict hangs on a pod whose zone is unknown, the subject is open, which is no pass of the check."""
     web, four = workload(replicas=len(places)), nodes(4)
     del four[3]["metadata"]["labels"][ZONE]
     found = inventory(web, nodes=four, pods=pods(web, *places))

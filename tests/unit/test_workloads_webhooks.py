@@ -1,4 +1,4 @@
-"""Admission webhooks that fail closed: who answers for them, and whether they wait for themselves."""
+"""Admission webhooks that fail closed: which pods answer for them, and whether they wait for themselves."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_two_pods_on_two_nodes_answer() -> None:
 
 
 def test_one_that_fails_open_is_no_subject() -> None:
-    """Nobody waits for it."""
+    """No request waits for it."""
     assert verdicts(hook(failurePolicy="Ignore")) == [None]
 
 

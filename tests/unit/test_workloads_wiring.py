@@ -168,7 +168,7 @@ def test_an_autoscaler_whose_foreign_target_is_not_there(real: bool) -> None:
 
 
 def test_a_cluster_without_autoscalers_leaves_nothing_open() -> None:
-    """A rule about objects that nobody needs does not apply there; it is neither passed nor inconclusive."""
+    """A rule about optional objects does not apply there; it is neither passed nor inconclusive."""
     require(inventory(autoscalers=[scaler()]).autoscalers, "HorizontalPodAutoscaler")
     with pytest.raises(NotEvaluated, match="there is no HorizontalPodAutoscaler"):
         require(inventory().autoscalers, "HorizontalPodAutoscaler")
