@@ -108,7 +108,11 @@ class Stage:
             served = self.authority.issue("hooks", hosts=(f"hooks.{mutant.name}.svc",))
             pems = {"authority": self.authority.pair.cert, "certificate": served.cert, "key": served.key}
             more |= {name: base64.b64encode(pem.encode()).decode() for name, pem in pems.items()}
-        self.cluster.apply(serving_rig.objects(mutant, self.images, self.nodes[LOST], **more))
+        objects = serving_rig.objects(mutant, self.images, self.nodes[LOST], **more)
+        for manifest in objects:
+            if (mutant.base, manifest["kind"]) == ("names", "StatefulSet"):
+                manifest["spec"]["replicas"] = len(self.nodes)  # else the node that is lost may have none of its pods
+        self.cluster.apply(objects)
 
     def inventory(self, *bases: str, checks: Collection[str]) -> Inventory:
         """The good set-ups and the mutants of these checks alone: all others would only load the machine."""
