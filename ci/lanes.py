@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import sys
@@ -73,18 +74,24 @@ class Lane:
 
 
 @cache
-def _test_modules() -> dict[str, set[str]]:
-    """The words of each module of tests, by its path. Data, plug-ins and conftest.py are left out."""
+def _test_modules() -> set[str]:
+    """The paths of the modules of tests. Data, plug-ins and conftest.py are left out."""
     paths = [
         path
         for folder in ("unit", "plugin", "integration", "mutants", "kind")
         for path in ROOT.glob(f"tests/{folder}/*.py")
     ]
-    return {str(path.relative_to(ROOT)): _words(path) for path in paths if path.name != "conftest.py"}
+    return {str(path.relative_to(ROOT)) for path in paths if path.name != "conftest.py"}
 
 
+@cache
 def _words(path: Path) -> set[str]:
-    return set(re.findall(r"\w+", path.read_text()))
+    """The words of a module's code and of its strings, which may be programs; not those of comments and docstrings."""
+    tree = ast.parse(path.read_text())
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            node.value.value = ""
+    return set(re.findall(r"\w+", ast.unparse(tree).replace("\\n", " ")))
 
 
 @cache
@@ -96,7 +103,7 @@ def _used_modules(tests: tuple[str, ...]) -> set[str]:
     used: set[str] = set()
     while added := {module for module in _test_modules() if Path(module).stem in words} - used:
         used |= added
-        words.update(*(_test_modules()[module] for module in added))
+        words.update(*(_words(ROOT / module) for module in added))
     return used
 
 

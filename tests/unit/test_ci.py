@@ -83,6 +83,13 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     assert all(map(known["unit"].depends_on, unnoticed))
 
 
+def test_a_comment_makes_no_dependency() -> None:
+    """tests/kind/test_names.py names test_serving.py in a comment; test_killed_trials.py imports its stage."""
+    known = lanes.load()
+    assert not known["network"].depends_on("tests/kind/test_serving.py")
+    assert known["serving"].depends_on("tests/kind/serving_stage.py")
+
+
 def test_a_lane_names_the_pages_that_its_tests_read() -> None:
     """Else a change of such a page would not run the lane again."""
     pages = {path.name: str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]}
