@@ -256,7 +256,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     ) -> list[Object]:
         """Server-side apply of dictionaries, files, folders, kustomizations and Helm charts, each object stamped and
         journalled. Dictionaries are applied in the given order. A relative path counts from the calling file, or from
-        the working directory.
+        the working directory. An object without a namespace gets ``namespace``, else the test's, else ``default``.
 
         ``images`` gives containers another image; ``values`` fill ``${name}`` in files, and are those of a chart. An
         image that the manifests name and this machine's engine has is copied to the nodes first. The kind of a
@@ -268,10 +268,13 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - as pytest names a file beside a test
 
         def release_namespace() -> str:
-            return namespace or (self.namespace if self.test_namespace else "default")
+            return namespace or self._default_namespace()
 
         objects = read(manifests, folders=[caller, Path.cwd()], namespace=release_namespace, values=values)
         return self._apply(replaced(objects, images) if images else objects, namespace)
+
+    def _default_namespace(self) -> str:
+        return self.namespace if self.test_namespace else "default"
 
     def _apply(self, manifests: list[dict[str, Any]], namespace: str) -> list[Object]:
         self.node_images.load_named(manifests)
@@ -283,8 +286,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
                 self.await_kinds(self._definitions_of(manifest))
                 target = self.client.resource(manifest["apiVersion"], manifest["kind"])
             where = (manifest["metadata"].get("namespace") or namespace) if target.kind.namespaced else ""
-            if target.kind.namespaced and not where and self.test_namespace:
-                where = self.namespace
+            if target.kind.namespaced and not where:
+                where = self._default_namespace()
             applied.append(target.apply(manifest, where))
             if where and self.note_namespace:
                 self.note_namespace(where)

@@ -139,8 +139,8 @@ class ClusterOrder(BaseModel):
     ceiling: str | None = Field(None, description="observe, rehearse, exercise or disrupt")
     apply: list[Path] = Field(
         default_factory=list,
-        description="manifests (files or folders) applied at the start; `${image}` there is the cluster's probe image, "
-        "any other `${…}` stays as it is",
+        description="manifests (files or folders) applied at the start, in `default` where they name no namespace; "
+        "`${image}` there is the cluster's probe image, any other `${…}` stays as it is",
     )
     images: list[str] = Field(
         default_factory=list, description="images of this machine's container engine that are copied to the nodes first"

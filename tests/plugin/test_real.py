@@ -195,6 +195,19 @@ def test_there(cluster):
     assert objects(local_cluster) == before
 
 
+def test_an_ordered_object_without_a_namespace_goes_to_default(real: Inner, local_cluster: KeptCluster) -> None:
+    before = objects(local_cluster)
+    (real.pytester.path / "start.yaml").write_text(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: start}\ndata: {script: 'echo ${HOSTNAME}'}\n"
+    )
+    real.write("""
+def test_there(cluster):
+    assert cluster.resource("v1", "ConfigMap").get("start", "default")["data"] == {"script": "echo ${HOSTNAME}"}
+""")
+    real.run("--k8sha-cluster=local=local,apply=start.yaml").assert_outcomes(passed=1)
+    assert objects(local_cluster) == before
+
+
 def test_apply_refused(real: Inner) -> None:
     """A cluster that refuses what the fleet file applies: that is told once, with the reason; another goes on."""
     (real.pytester.path / "bad.yaml").write_text(
