@@ -1,5 +1,5 @@
-"""Objects in the API's binary form, in which kubectl and other Go programs send them: read as far as the guard needs,
-and labelled.
+"""Objects in the API's binary form, in which Go programs send them and etcd stores them: read as far as the guard and
+the checks of snapshots need, and labelled.
 
 The form is ``k8s.io/apimachinery/pkg/runtime/generated.proto``: four bytes, then an ``Unknown`` with the type and the
 object, whose first field is its metadata.
@@ -47,6 +47,17 @@ def read(body: bytes) -> dict[str, Any]:
     }
 
 
+def integer(body: bytes, *path: int) -> int:
+    """The number at a path of field numbers in an object; 0 where it is absent. Raises `ValueError` as `read` does."""
+    if not body.startswith(MAGIC):
+        raise ValueError("this is no object of Kubernetes")
+    message = body[len(MAGIC) :]
+    for number in (_RAW, *path[:-1]):
+        message = dict(_fields(message)).get(number, b"")
+    value = dict(_all_fields(message)).get(path[-1])
+    return value if isinstance(value, int) else 0
+
+
 def labelled(body: bytes, labels: Mapping[str, str]) -> bytes:
     """The object with further labels. A message that comes twice is merged, so they are put behind the object."""
     pairs = b"".join(
@@ -61,6 +72,10 @@ def labelled(body: bytes, labels: Mapping[str, str]) -> bytes:
 
 def _fields(data: bytes) -> Iterator[tuple[int, bytes]]:
     """The texts and messages of a message by their numbers; numbers among its fields are left out."""
+    return ((number, value) for number, value in _all_fields(data) if isinstance(value, bytes))
+
+
+def _all_fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     position = 0
     while position < len(data):
         tag, position = _number(data, position)
@@ -71,7 +86,8 @@ def _fields(data: bytes) -> Iterator[tuple[int, bytes]]:
                 raise ValueError("the message is cut short")
             yield tag >> 3, data[position : position + size]
         elif wire == 0:
-            _, position = _number(data, position)
+            value, position = _number(data, position)
+            yield tag >> 3, value
         elif wire in {1, 5}:
             size = 8 if wire == 1 else 4
         else:

@@ -12,10 +12,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.kube import protobuf
 from pytest_k8sha.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Mapping
 
     from pytest_k8sha.kube.etcd import KeyValue
 
@@ -27,12 +28,10 @@ _OWN = re.compile(rb".*/leases/kube-system/(apiserver-[^/]+|kube-controller-mana
 
 _UID = re.compile(rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
-_PROTOBUF = b"k8s\x00"
-"""What begins an object that an API server stored as protobuf (``runtime/serializer/protobuf``)."""
 _ENCRYPTED = b"k8s:enc:"
 """What begins an object that an API server stored encrypted, by whatever provider (``value.PrefixTransformer``)."""
-_RAW, _SPEC, _RENEW_TIME, _SECONDS, _NANOS = 2, 2, 4, 1, 2
-"""Field numbers: ``Unknown.raw``, ``Lease.spec``, ``LeaseSpec.renewTime``, ``Timestamp.seconds`` and ``.nanos``."""
+_SPEC, _RENEW_TIME, _SECONDS, _NANOS = 2, 4, 1, 2
+"""Field numbers: ``Lease.spec``, ``LeaseSpec.renewTime``, ``Timestamp.seconds`` and ``.nanos``."""
 
 
 def moment(content: Mapping[bytes, KeyValue]) -> Interval:
@@ -73,42 +72,8 @@ def uids(content: Mapping[bytes, KeyValue]) -> list[str]:
 def _renewed(value: bytes) -> float | None:
     """The ``renewTime`` of a stored Lease; None where it has none or cannot be read."""
     with suppress(ValueError, KeyError, TypeError, IndexError):
-        if not value.startswith(_PROTOBUF):
+        if not value.startswith(protobuf.MAGIC):
             return datetime.fromisoformat(json.loads(value)["spec"]["renewTime"]).timestamp()
-        message: bytes = value[len(_PROTOBUF) :]
-        for number in (_RAW, _SPEC, _RENEW_TIME):
-            message = next(part for field, part in _fields(message) if field == number and isinstance(part, bytes))
-        numbers = dict(_fields(message))
-        return float(numbers[_SECONDS]) + float(numbers.get(_NANOS, 0)) / 1e9
+        seconds, nanos = (protobuf.integer(value, _SPEC, _RENEW_TIME, field) for field in (_SECONDS, _NANOS))
+        return seconds + nanos / 1e9 or None
     return None
-
-
-def _fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
-    """The fields of a protobuf message: numbers and byte strings, by field number."""
-    at = 0
-    while at < len(data):
-        tag, at = _varint(data, at)
-        match tag & 7:
-            case 0:
-                value, at = _varint(data, at)
-                yield tag >> 3, value
-            case 2:
-                size, at = _varint(data, at)
-                yield tag >> 3, data[at : at + size]
-                at += size
-            case 1:
-                at += 8
-            case 5:
-                at += 4
-            case kind:
-                raise ValueError(f"no wire type: {kind}")
-
-
-def _varint(data: bytes, at: int) -> tuple[int, int]:
-    value = shift = 0
-    while True:
-        byte = data[at]
-        value |= (byte & 0x7F) << shift
-        at, shift = at + 1, shift + 7
-        if byte < 0x80:
-            return value, at
