@@ -14,7 +14,7 @@ import pytest
 
 from pytest_k8sha import _process
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.etcd import drill, snapshot, trial
+from pytest_k8sha.backup.etcd import drill, foreign_snapshot, snapshot, trial
 from pytest_k8sha.backup.etcd.gateway import Gateway, MemberGone
 from pytest_k8sha.backup.manifests.backup import Backup, Key
 from pytest_k8sha.backup.manifests.restore import restore
@@ -26,7 +26,7 @@ from pytest_k8sha.fleet.recover import recover
 from pytest_k8sha.fleet.run import RunFolder
 from pytest_k8sha.kube import etcd as kube_etcd
 from pytest_k8sha.kube.etcd import KeyValue
-from pytest_k8sha.model import Impact, Verdict
+from pytest_k8sha.model import Impact, Verdict, nonce
 from pytest_k8sha.probes import canary
 from pytest_k8sha.probes.outage import Outage
 from pytest_k8sha.providers.registry import Registry
@@ -216,12 +216,17 @@ def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path)
 
 def test_a_snapshot_makes_a_cluster_that_works_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The question of everybody who has a backup. The time ends when the API serves the other cluster's objects, and
-    its workloads run: also those that were on a node which is not here."""
+    its workloads run, although it shares no node with this cluster. One that had no pods needs none."""
     path = tmp_path / "snapshot.db"
     with kept(tmp_path / "old", "old=local,nodes=4") as old:
         monkeypatch.setenv("K8SHA_STATE", str(old.settings.state))
         source, run = opened("old")
         space = source.create_namespace("shop")
+        for name in ("node-0", "node-1"):
+            source.resource("v1", "Node").delete(name)
+        never_ready = canary.deployment("never-ready")
+        never_ready["spec"]["template"]["spec"]["serviceAccountName"] = "absent"
+        source.resource("apps/v1", "Deployment").create(never_ready, space)
         web = canary.deployment("web")
         web["spec"]["replicas"] = 4
         source.resource("apps/v1", "Deployment").create(web, space)
@@ -236,14 +241,37 @@ def test_a_snapshot_makes_a_cluster_that_works_elsewhere(tmp_path: Path, monkeyp
         monkeypatch.setenv("K8SHA_STATE", str(new.settings.state))
         target, run = opened("new")
         result = drill.run(target, EtcdPlan(snapshot=path, foreign=True), target.create_namespace("drill"), tmp_path)
+        nodes = [pod["spec"].get("nodeName") for pod in target.resource("v1", "Pod").list(space)]
+        assert not foreign_snapshot.obstacle(target)
+        too_large = canary.deployment("too-large")
+        too_large["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1000"}}
+        target.resource("apps/v1", "Deployment").create(too_large, space)
+        assert "Insufficient cpu" in eventually(lambda: foreign_snapshot.obstacle(target), timeout=60)
+        hook = {"name": "policy.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"]}
+        hook["clientConfig"] = {"url": "https://127.0.0.1:1/"}
+        hook["rules"] = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]
+        hooks = target.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
+        hooks.create({"metadata": {"name": "policy"}, "webhooks": [hook]})
+
+        def is_refused() -> bool:
+            target.resource("apps/v1", "Deployment").create(canary.deployment(nonce("refused")), space)
+            return "policy.example.com" in foreign_snapshot.obstacle(target)
+
+        eventually(is_refused, what="the webhook is named", timeout=60)
         run.close(clean=True)
+    assert len(nodes) == 4
+    assert set(nodes) <= {"node-0", "node-1"}
     assert result.rto is not None
     assert result.rto.bounded
     assert len(result.foreign_nodes) == 2
     judge = Judge()
     etcd.converging(judge, result)
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    assert (result.workloads, result.missing) == (1, [])
+    assert (result.workloads, result.missing) == (2, [])
+    for obstacle, verdict in (("", Verdict.FAILED), ("no node here takes it", Verdict.INCONCLUSIVE)):
+        judge = Judge()
+        etcd.converging(judge, dataclasses.replace(result, missing=["web has 0 ready pods"], obstacle=obstacle))
+        assert judge.conclude()[0] is verdict
 
 
 def test_a_snapshot_from_the_future_is_not_current(used: Cluster, tmp_path: Path) -> None:

@@ -12,7 +12,15 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha import _clock
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.etcd import content, list_consistency, snapshot, snapshot_time, trial, workloads
+from pytest_k8sha.backup.etcd import (
+    content,
+    foreign_snapshot,
+    list_consistency,
+    snapshot,
+    snapshot_time,
+    trial,
+    workloads,
+)
 from pytest_k8sha.backup.etcd.drill_result import Drill, ExaminedSnapshot, MemberAfter
 from pytest_k8sha.backup.etcd.gateway import Gateway, MemberGone
 from pytest_k8sha.backup.reliability import Rta
@@ -29,13 +37,14 @@ from pytest_k8sha.probes.writer import LedgerWriter
 from pytest_k8sha.probes.writes import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Iterator
     from pathlib import Path
 
     from pytest_k8sha.backup.etcd.workloads import Pods
     from pytest_k8sha.backup.plan import EtcdPlan
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.kube.client import Client
+    from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.probes.availability import Probe
     from pytest_k8sha.probes.loss import Loss
     from pytest_k8sha.probes.outage import Fault, Outage
@@ -98,7 +107,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     planned = restorable(cluster, plan, storage, plan.snapshot) if plan.snapshot else None
     uids = snapshot_time.uids(planned.content) if planned and plan.foreign else []
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
-    nodes = {node["metadata"]["name"] for node in cluster.resource("v1", "Node").list()} if foreign else set()
+    nodes = cluster.resource("v1", "Node").list() if foreign else []
     # Those that serve before the disaster: one that is lost is to be missed.
     servers = [
         cluster.client.at(e.url, server_name=control_plane.SERVER_NAME) for e in control_plane.endpoints(cluster)
@@ -134,11 +143,13 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
         drill = Drill(
             restored_from, source, revision, content.digest(restored_from.content), members, inject, loss, rto
         )
-        drill.foreign = foreign
+        drill.foreign, drill.local_nodes = foreign, {node["metadata"]["name"] for node in nodes}
         if foreign:
-            with _noted(drill, "the nodes of the other cluster could not be deleted"):
-                drill.foreign_nodes = _delete_other_nodes(cluster, nodes)
+            _replace_nodes(cluster, drill, nodes)
         _look(cluster, drill, namespace, before, servers)
+        if foreign and not drill.obstacle and (drill.missing or drill.unplaced):
+            with _noted(drill, "the pods could not be looked at"):
+                drill.obstacle = foreign_snapshot.obstacle(cluster)
         if rto is not None:
             noticed = min(s.done for s in outage.samples if s.outcome is not Sent.MISSED and not s.ok)
             drill.rta = Rta.between(inject, max(noticed, inject.lo), Interval.exactly(began), rto, _clock.now())
@@ -199,16 +210,12 @@ def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -
     return examined
 
 
-def _delete_other_nodes(cluster: Cluster, nodes: Collection[str]) -> list[str]:
-    """Deletes the nodes that came with the snapshot of another cluster: their pods are placed anew once they are gone,
-    and would wait minutes for kubelets that are not here."""
-    resource = cluster.resource("v1", "Node")
-    condition = "the nodes can be read"
-    listed = eventually(resource.list, what=condition, timeout=_WORK)
-    foreign_nodes = sorted({node["metadata"]["name"] for node in listed} - {*nodes})
-    for name in foreign_nodes:
-        resource.delete(name)
-    return foreign_nodes
+def _replace_nodes(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -> None:
+    try:
+        eventually(cluster.resource("v1", "Namespace").list, what="the namespaces can be read", timeout=_WORK)
+        drill.foreign_nodes = foreign_snapshot.replace_nodes(cluster, local_nodes)
+    except K8shaError as error:
+        drill.obstacle = f"the nodes of the other cluster could not be replaced: {error}"
 
 
 def _fresh(storage: Storage) -> Path:
@@ -338,9 +345,9 @@ def _await_workloads(cluster: Cluster, drill: Drill, before: dict[str, Pods]) ->
     is_older = drill.source is None
 
     def ready() -> bool:
-        now = workloads.ready(cluster)
+        now = foreign_snapshot.running(cluster, drill.local_nodes) if drill.foreign else workloads.ready(cluster)
         if drill.foreign:  # what this cluster had before tells nothing of them
-            before.update(workloads.all_of_snapshot(now, drill.taken.content))
+            before.update(foreign_snapshot.as_in_snapshot(now, drill.taken.content))
         drill.workloads, drill.missing = len(before), workloads.unready_workloads(before, now, scaled=is_older)
         # What is not there does not come by itself, and is not waited for.
         present = {name: pods for name, pods in before.items() if name in now}

@@ -86,6 +86,10 @@ class Drill:
     """Whether the snapshot is of another cluster."""
     foreign_nodes: list[str] = field(default_factory=list)
     """The other cluster's nodes, which were deleted: no kubelet here answers for them."""
+    local_nodes: set[str] = field(default_factory=set)
+    """The nodes of this cluster, where the snapshot is of another one."""
+    obstacle: str = ""
+    """Why pods of the other cluster cannot run here: a pod that does not come then says nothing of the snapshot."""
 
     @property
     def apart(self) -> bool:

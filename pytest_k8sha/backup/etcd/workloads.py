@@ -1,13 +1,14 @@
-"""The workloads of a cluster before a disaster, and what has become of them afterwards."""
+"""The workloads of a cluster and their ready pods, before a disaster and after the restore."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.resources import Object
 
 KINDS = {
     "Deployment": ("readyReplicas", "spec", "replicas"),
@@ -24,8 +25,9 @@ class Pods(NamedTuple):
     wanted: int
 
 
-def ready(cluster: Cluster) -> dict[str, Pods]:
-    """The pods of each workload, by ``KIND NAMESPACE/NAME``; those that are on their way out are left out."""
+def ready(cluster: Cluster, count: Callable[[Object], int] | None = None) -> dict[str, Pods]:
+    """The pods of each workload that is not being deleted, by ``KIND NAMESPACE/NAME``. ``count`` gives the ready ones
+    instead of the workload's status."""
 
     def stays(obj: Mapping[str, Any]) -> bool:
         return not obj["metadata"].get("deletionTimestamp")
@@ -33,7 +35,8 @@ def ready(cluster: Cluster) -> dict[str, Pods]:
     spaces = {item["metadata"]["name"] for item in cluster.resource("v1", "Namespace").list() if stays(item)}
     return {
         f"{kind} {item['metadata']['namespace']}/{item['metadata']['name']}": Pods(
-            int((item.get("status") or {}).get(key) or 0), int((item.get(part) or {}).get(replicas) or 0)
+            count(item) if count else int((item.get("status") or {}).get(key) or 0),
+            int((item.get(part) or {}).get(replicas) or 0),
         )
         for kind, (key, part, replicas) in KINDS.items()
         for item in cluster.resource("apps/v1", kind).list()
@@ -44,14 +47,18 @@ def ready(cluster: Cluster) -> dict[str, Pods]:
 def workloads_in_snapshot(before: Mapping[str, Pods], content: Iterable[bytes]) -> dict[str, Pods]:
     """Those workloads that a snapshot holds, by the keys of its content (``/registry/deployments/NAMESPACE/NAME``): no
     restore brings others back."""
-    stored = {b"/".join(key.split(b"/")[-3:]).decode("utf-8", "replace") for key in content}
-    paths = {name: name.lower().replace(" ", "s/") for name in before}
-    return {name: pods for name, pods in before.items() if paths[name] in stored}
+    stored = set(map(path_of_key, content))
+    return {name: pods for name, pods in before.items() if path_of(name) in stored}
 
 
-def all_of_snapshot(now: Mapping[str, Pods], content: Iterable[bytes]) -> dict[str, Pods]:
-    """The workloads that a cluster has from a snapshot, each with as many ready pods as it is to have."""
-    return {name: Pods(replicas, replicas) for name, (_, replicas) in workloads_in_snapshot(now, content).items()}
+def path_of(name: str) -> str:
+    """``deployments/shop/web`` of ``Deployment shop/web``."""
+    return name.lower().replace(" ", "s/")
+
+
+def path_of_key(key: bytes) -> str:
+    """``deployments/shop/web`` of ``/registry/deployments/shop/web``."""
+    return b"/".join(key.split(b"/")[-3:]).decode("utf-8", "replace")
 
 
 def unready_workloads(before: Mapping[str, Pods], now: Mapping[str, Pods], *, scaled: bool = False) -> list[str]:

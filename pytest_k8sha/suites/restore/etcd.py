@@ -114,8 +114,15 @@ def agreeing(judge: Judge, drill: Drill) -> None:
 def converging(judge: Judge, drill: Drill) -> None:
     """The workloads from before the disaster run again, and a new one can start."""
     remedy = "restart the controller managers and schedulers after the restore; read their logs"
+
+    def no_pods(subject: str, observation: str) -> None:
+        if drill.obstacle:
+            judge.unsure(subject, f"{observation}; {drill.obstacle}")
+        else:
+            judge.bad(subject, seen=observation, remedy=remedy)
+
     for line in drill.missing:
-        judge.bad("workload from before the disaster", seen=line, remedy=remedy)
+        no_pods("workload from before the disaster", line)
     if not drill.workloads:
         judge.unsure("workloads from before the disaster", drill.trouble or "the snapshot holds none of them")
     elif not drill.missing:
@@ -131,7 +138,7 @@ def converging(judge: Judge, drill: Drill) -> None:
     elif drill.apart:
         judge.unsure("new workload", "it was not tried, since the members of etcd hold different data")
     elif _came_none(drill.unplaced):
-        judge.bad("new workload", seen=str(drill.unplaced), remedy=remedy)
+        no_pods("new workload", str(drill.unplaced))
     else:
         judge.unsure("new workload", str(drill.unplaced or "it was not tried"))
 

@@ -1,0 +1,83 @@
+"""A local cluster that was restored from the snapshot of another cluster: its nodes, and the pods that run on them.
+
+The status of a restored workload is that of the snapshot until its controller has looked again, so pods are counted.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.backup.etcd import workloads
+from pytest_k8sha.kube import protobuf
+from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.kubectl.pods import condition, is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.etcd import KeyValue
+    from pytest_k8sha.kube.resources import Object
+
+_STATUS = 3
+_READY = {"Deployment": 7, "StatefulSet": 3, "DaemonSet": 4}
+"""Field numbers of ``k8s.io/api/apps/v1/generated.proto``: the status, and its readyReplicas or numberReady."""
+
+
+def replace_nodes(cluster: Cluster, local_nodes: list[Object]) -> list[str]:
+    """Registers the local nodes that the snapshot lacks, as their kubelets would, and deletes the other nodes with
+    their pods, which the garbage collector would do 40 s later. Returns the names of the deleted nodes."""
+    nodes, pods = cluster.resource("v1", "Node"), cluster.resource("v1", "Pod")
+    restored = {node["metadata"]["name"] for node in nodes.list()}
+    for node in local_nodes:
+        if node["metadata"]["name"] not in restored:
+            metadata = {key: node["metadata"].get(key) for key in ("name", "labels", "annotations")}
+            nodes.create({**node, "metadata": metadata})
+    foreign_nodes = restored - {node["metadata"]["name"] for node in local_nodes}
+    for name in foreign_nodes:
+        nodes.delete(name, missing_ok=True)
+    for pod in pods.list():
+        if pod["spec"].get("nodeName") in foreign_nodes:
+            metadata = pod["metadata"]
+            pods.delete(metadata["name"], metadata["namespace"], grace=0, missing_ok=True)
+    return sorted(foreign_nodes)
+
+
+def running(cluster: Cluster, nodes: Collection[str]) -> dict[str, workloads.Pods]:
+    """As `workloads.ready`, by the ready pods on ``nodes``."""
+    labels = defaultdict(list)
+    for pod in cluster.resource("v1", "Pod").list():
+        if is_ready(pod) and pod["spec"].get("nodeName") in nodes:
+            labels[pod["metadata"]["namespace"]].append(pod["metadata"].get("labels") or {})
+
+    def count(workload: Object) -> int:
+        return sum(selects(workload["spec"]["selector"], pod) for pod in labels[workload["metadata"]["namespace"]])
+
+    return workloads.ready(cluster, count)
+
+
+def as_in_snapshot(now: Mapping[str, workloads.Pods], content: Mapping[bytes, KeyValue]) -> dict[str, workloads.Pods]:
+    """The workloads that came with the snapshot, each with the ready pods that it had then; with all its replicas
+    where the stored object is encrypted, or no protobuf."""
+    stored = {workloads.path_of_key(key): key_value.value for key, key_value in content.items()}
+    expected = {}
+    for name, (_, replicas) in workloads.workloads_in_snapshot(now, content).items():
+        try:
+            ready = protobuf.integer(stored[workloads.path_of(name)], _STATUS, _READY[name.split()[0]])
+        except ValueError:
+            ready = replicas
+        expected[name] = workloads.Pods(ready, replicas)
+    return expected
+
+
+def obstacle(cluster: Cluster) -> str:
+    """Why pods of the other cluster cannot run on this one, with the remedy; empty where no reason is seen."""
+    for event in cluster.resource("v1", "Event").list(fields="reason=FailedCreate"):
+        if "failed calling webhook" in (message := event.get("message", "")):
+            return f"a webhook of the snapshot has no server on simulated nodes ({message})"
+    for pod in cluster.resource("v1", "Pod").list(fields="status.phase=Pending"):
+        if (scheduled := condition(pod, "PodScheduled")).get("reason") == "Unschedulable":
+            name = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+            return f"no node here takes pod {name} ({scheduled.get('message')}); see the options nodes, cpu and memory"
+    return ""
