@@ -33,7 +33,9 @@ def record_measurements(context: Context, *, complete: bool) -> None:
                 "alarm", "first failure that the drill itself measured", at=min(failure, fault.start + recovery.hi)
             )
         if recovery.bounded:
-            recorder.event("service back", f"{recovery.rounded()} s after {fault.name}", at=fault.start + recovery.hi)
+            meanwhile = [later.name for later in monitor.faults if 0 < later.start - fault.start < recovery.lo]
+            text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
+            recorder.event("service back", text, at=fault.start + recovery.hi)
     for name, clause in context.drill.objectives.items():
         measurement = monitor.measure(clause)
         value, verdict, method = measurement.value, measurement.verdict, measurement.method

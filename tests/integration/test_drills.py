@@ -69,6 +69,7 @@ def test_lost_quorum(home: Home, tmp_path: Path) -> None:
     assert result.objectives["rto"].lo
     assert result.objectives["rpo"].lo
     assert {"fault", "alarm", "decision", "service back", "data complete"} <= {e.kind for e in result.timeline}
+    assert any(e.kind == "service back" and ", and after " in e.text for e in result.timeline)
 
 
 @pytest.mark.parametrize(("name", "cluster"), [("lost-pod", "east"), ("lost-zone", "east"), ("lost-node", "west")])
