@@ -123,6 +123,12 @@ def test_an_uncounted_resource_is_not_unused() -> None:
     assert [row["state"] for row in judge.tables[usage.QUOTAS]] == ["ok", "unknown", "unknown", "unknown"]
 
 
+def test_usage_without_quotas_is_not_evaluated() -> None:
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: []))
+    judge_usage(judge := Judge(), uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
+    assert str(judge.conclude()[0]) == "not evaluated"
+
+
 def test_a_quota_for_a_kind_that_is_not_installed_leaves_nothing_open() -> None:
     """Platforms give every cluster the same quotas. Certificates are not counted where cert-manager is not
     installed."""

@@ -361,6 +361,8 @@ def judge_usage(
     price file the cost of each tenant."""
     limits = thresholds or usage.Thresholds()
     usages = usage.uses(cluster, tenants)
+    if not usages:
+        judge.skip("quotas", "no tenant has a ResourceQuota")
     for use in usages:
         subject = f"{use.namespace}: {use.resource} of quota {use.quota}"
         state = limits.state(use.share)
