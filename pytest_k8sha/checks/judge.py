@@ -80,10 +80,11 @@ class Judge:
             self.bad(subject, seen=seen, rule=rule, remedy=remedy, name=name, cause=cause)
         return condition
 
-    def control(self, condition: bool, what: str) -> bool:  # noqa: FBT001
+    def control(self, condition: bool, what: str, *, remedy: str = "") -> bool:  # noqa: FBT001
         """The positive control: without it the check proves nothing. ``what`` says what must work."""
         if not condition:
-            self.unsure("positive control", f"{what}: this should have worked and did not, so nothing is proved")
+            reason = f"{what}: this should have worked and did not, so nothing is proved"
+            self.unsure("positive control", f"{reason}; remedy: {remedy}" if remedy else reason)
         return condition
 
     def measure(self, name: str, value: float, unit: str, lo: float | None = None, hi: float | None = None) -> None:

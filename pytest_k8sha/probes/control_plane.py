@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 SERVER_NAME = "kubernetes.default.svc"
 """A name that the certificate of every API server holds, since pods call it so; its own address need not be in it."""
 
+UNREACHABLE = "run where the addresses of default/kubernetes are routed, such as in a pod (`k8sha install`)"
+
 IDENTITY = "apiserver.kubernetes.io/identity"
 PEER = "kubernetes.io/peer-advertise-address"
 """On an API server's Lease since 1.36: where other API servers reach it."""

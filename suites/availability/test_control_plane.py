@@ -23,7 +23,8 @@ REDUNDANCY = ["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-5
 def test_each_api_server_is_healthy(cluster: Cluster, judge: Judge) -> None:
     found = control_plane.known(cluster)
     said = control_plane.answers(cluster, found)
-    if judge.control(control_plane.reachable(said), "an API server answers at its own address, not the stable one"):
+    what = "an API server answers at its own address, not the stable one"
+    if judge.control(control_plane.reachable(said), what, remedy=control_plane.UNREACHABLE):
         report(judge, control_plane.judge_health(found, said))
 
 

@@ -18,7 +18,8 @@ from pytest_k8sha.suites.availability import certificates, encryption_and_audit
 )
 def test_certificates_are_valid(cluster: Cluster, judge: Judge, goals: Mapping[str, float]) -> None:
     answers = certificates.ask(certificates.served(cluster))
-    if judge.control(any(one.certificate for one in answers), "a handshake shows a certificate"):
+    shown = any(answer.certificate for answer in answers)
+    if judge.control(shown, "a handshake shows a certificate", remedy=control_plane.UNREACHABLE):
         certificates.judge(judge, answers, control_plane.server_time(cluster), goals["certificate"])
 
 

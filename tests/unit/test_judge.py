@@ -39,10 +39,11 @@ def test_a_failed_control_proves_nothing() -> None:
     """When the positive control fails, denials that were seen do not make a pass."""
     judge = Judge()
     judge.ok("a", "denied")
-    assert not judge.control(False, "the admin reads the secret")
+    assert not judge.control(False, "the admin reads the secret", remedy="bind the admin")
     verdict, reason = judge.conclude()
     assert verdict is Verdict.INCONCLUSIVE
     assert "positive control" in reason
+    assert reason.endswith("remedy: bind the admin")
 
 
 def test_a_seen_breach_survives_a_later_error() -> None:

@@ -104,7 +104,11 @@ def reviews_work(judge: Judge, tenants: Sequence[Tenant]) -> bool:
         for persona in tenant.personas.values():
             if persona.may("get", resource="configmaps", namespace=tenant.namespace)[0]:
                 return True
-    return judge.control(False, "a review allows a persona of a tenant to get configmaps in the tenant's own namespace")  # noqa: FBT003
+    return judge.control(
+        condition=False,
+        what="a review allows a persona of a tenant to get configmaps in the tenant's own namespace",
+        remedy="name a user or group in the mapping that a RoleBinding gives this right",
+    )
 
 
 def _scan(
