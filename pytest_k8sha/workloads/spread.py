@@ -243,13 +243,13 @@ def losses(inventory: Inventory) -> Iterator[RuleResult]:
             total, unknown = counts.total(), counts[UNKNOWN]
             domain_counts = [(count, name) for name, count in counts.items() if name != UNKNOWN]
             lost, worst = max(domain_counts, default=(0, UNKNOWN))
+            subject = f"{workload} without {domain} {worst}" if domain_counts else f"{workload} without one {domain}"
             if total - lost >= need > total - lost - unknown:  # it depends on where the others are
-                unknown_loss = _open(f"{workload} without {domain} {worst}", counts, key)
-                yield replace(unknown_loss, name=f"{workload} without one {domain}")
+                yield replace(_open(subject, counts, key), name=f"{workload} without one {domain}")
                 continue
             remaining = f"{'fewer' if total > lost else 'no'} ready replicas would remain, {need} must ({why})"
             yield RuleResult(
-                f"{workload} without {domain} {worst}" if domain_counts else f"{workload} without one {domain}",
+                subject,
                 ok=total - lost >= need,
                 seen=f"{total - lost} of {total} ready replicas would remain, {need} must ({why}); "
                 f"now {_listed(counts)}",
