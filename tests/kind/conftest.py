@@ -55,6 +55,16 @@ def kind_cluster(engine: Engine, images: Images, tmp_path_factory: pytest.TempPa
 
 
 @pytest.fixture(scope="session")
+def three_nodes(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """A cluster of three schedulable nodes, for systems that need a quorum."""
+    if os.environ.get(kind_clusters.KEPT):
+        yield kind_clusters.opened(Path(os.environ[kind_clusters.KEPT]))["east"]
+        return
+    with kind_clusters.fleet(tmp_path_factory.mktemp("three"), images.order("east", nodes=3)) as fleet:
+        yield fleet["east"]
+
+
+@pytest.fixture(scope="session")
 def ground(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ground]:
     """A cluster with Chaos Mesh, which its tests share."""
     with mesh_rig.ground_in(tmp_path_factory.mktemp("mesh"), engine, images) as found:

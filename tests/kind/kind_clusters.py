@@ -33,8 +33,8 @@ from pytest_k8sha.systems.kind.provider import MARK_FILE
 ROOT = Path(__file__).parents[2]
 
 KEPT = "K8SHA_TEST_KIND"
-"""Environment variable, for quick turns: a folder where ``python -m tests.kind.kind_clusters FOLDER`` keeps a cluster
-that the tests share instead of one of their own. It ends with that program."""
+"""Environment variable, for quick turns: a folder where ``python -m tests.kind.kind_clusters FOLDER [NODES]`` keeps a
+cluster that the tests share instead of one of their own. It ends with that program."""
 
 RIG_NODE = f"kindest/node:v{os.environ.get('RIG_KUBERNETES', '1.36.3')}"
 """As the equipment that `ci/kind` takes it from names it."""
@@ -238,7 +238,7 @@ def pod(
 
 
 if __name__ == "__main__":
-    with fleet(Path(sys.argv[1]), Images.of(Engine.find()).order("east", nodes=2)):
+    with fleet(Path(sys.argv[1]), Images.of(Engine.find()).order("east", nodes=sys.argv[2] if sys.argv[2:] else 2)):
         sys.stdout.write("made\n")
         sys.stdout.flush()
         signal.pause()
