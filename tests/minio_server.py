@@ -1,0 +1,111 @@
+"""A real MinIO server on this machine, for tests of object stores."""
+
+from __future__ import annotations
+
+import base64
+import os
+import secrets
+import socket
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.request import ProxyHandler, build_opener
+
+import pytest
+
+from pytest_k8sha import _process
+from pytest_k8sha._wait import eventually
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+ROOT = Path(__file__).parents[1]
+UNAVAILABLE = 75
+"""The exit code of ``ci/minio`` on a machine that cannot provide MinIO."""
+OFFLINE = {"MINIO_UPDATE": "off", "MC_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off", "MINIO_BROWSER": "off"}
+"""Settings with which MinIO and its client contact no other server."""
+
+
+def provided(*arguments: str) -> str:
+    """Returns the folder with ``minio`` and ``mc``, or for ``"image"`` the image. Skips the test if there is none."""
+    done = _process.run([ROOT / "ci" / "minio", *arguments], timeout=900, check=False, env=dict(os.environ))
+    if done.code == UNAVAILABLE:
+        pytest.skip(f"MinIO is not available: {done.stderr.strip()[-500:]}")
+    assert done.code == 0, done.stderr
+    return done.stdout.split()[-1]
+
+
+@dataclass(frozen=True)
+class MinioServer:
+    """A running server and its root credentials."""
+
+    url: str
+    region: str
+    access_key: str
+    secret_key: str = field(repr=False)
+
+    @property
+    def env(self) -> dict[str, str]:
+        """The environment variables with which boto3 and other AWS clients log in."""
+        return {
+            "AWS_ACCESS_KEY_ID": self.access_key,
+            "AWS_SECRET_ACCESS_KEY": self.secret_key,
+            "AWS_DEFAULT_REGION": self.region,
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+
+    def client(self) -> Any:
+        """Returns a boto3 client, which the caller closes."""
+        import boto3
+        from botocore.config import Config
+
+        return boto3.client(
+            "s3",
+            endpoint_url=self.url,
+            region_name=self.region,
+            aws_access_key_id=self.access_key,
+            aws_secret_access_key=self.secret_key,
+            config=Config(s3={"addressing_style": "path"}),
+        )
+
+
+@contextmanager
+def minio_server(
+    folder: Path, *, host: str = "127.0.0.1", region: str = "us-east-1", access_key: str = "", secret_key: str = ""
+) -> Iterator[MinioServer]:
+    """Runs a single server without buckets, with its data and log in ``folder``. It supports versioning, object lock
+    and default encryption. ``host`` is an address of this machine; the credentials are random unless given."""
+    program = Path(provided()) / "minio"
+    with socket.create_server((host, 0)) as listener:
+        address = f"{host}:{listener.getsockname()[1]}"
+    server = MinioServer(
+        f"http://{address}", region, access_key or secrets.token_hex(8), secret_key or secrets.token_hex(16)
+    )
+    env = OFFLINE | {
+        "HOME": str(folder),
+        "MINIO_ROOT_USER": server.access_key,
+        "MINIO_ROOT_PASSWORD": server.secret_key,
+        "MINIO_SITE_REGION": region,
+        "MINIO_KMS_SECRET_KEY": f"test-key:{base64.b64encode(secrets.token_bytes(32)).decode()}",
+    }
+    data, log = folder / "data", folder / "minio.log"
+    data.mkdir(parents=True, exist_ok=True)
+    process = _process.start(
+        [program, "server", "--quiet", "--address", address, data], log=log, env=env, die_with_parent=True
+    )
+
+    def is_ready() -> bool:
+        if process.code is not None:
+            pytest.fail(f"MinIO exited with code {process.code}: {log.read_text()[-1000:]}")
+        try:
+            with build_opener(ProxyHandler({})).open(f"{server.url}/minio/health/cluster", timeout=5):
+                return True
+        except OSError:
+            return False
+
+    try:
+        eventually(is_ready, what="MinIO is ready", timeout=120)
+        yield server
+    finally:
+        process.end(5)
