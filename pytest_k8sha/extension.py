@@ -13,9 +13,6 @@ from pytest_k8sha._registry import System as System
 
 if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does the same at run time
     from pytest_k8sha.backup.databases.dump_restore import DumpRestore as DumpRestore
-    from pytest_k8sha.backup.databases.operators import Connection as Connection
-    from pytest_k8sha.backup.databases.operators import Database as Database
-    from pytest_k8sha.backup.databases.operators import DatabaseOperator as DatabaseOperator
     from pytest_k8sha.chaos.engine import ChaosEngine as ChaosEngine
     from pytest_k8sha.chaos.engine import ManifestEngine as ManifestEngine
     from pytest_k8sha.chaos.faults import node_fault as node_fault
@@ -25,6 +22,9 @@ if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does t
     from pytest_k8sha.cluster_comparison.drift import DriftRule as DriftRule
     from pytest_k8sha.cluster_comparison.engines import FederationEngine as FederationEngine
     from pytest_k8sha.cluster_verbs.custom_readiness import ReadinessRule as ReadinessRule
+    from pytest_k8sha.databases.operators import Connection as Connection
+    from pytest_k8sha.databases.operators import Database as Database
+    from pytest_k8sha.databases.operators import DatabaseOperator as DatabaseOperator
     from pytest_k8sha.errors import Inconclusive as Inconclusive
     from pytest_k8sha.errors import NotEvaluated as NotEvaluated
     from pytest_k8sha.failover.plan import MechanismKind as MechanismKind
@@ -62,9 +62,9 @@ _EXPORTS = {
     "AlertWatcher": "failover.scenarios.alert_watch:AlertWatcher",
     "ChaosEngine": "chaos.engine:ChaosEngine",
     "Cluster": "fleet.cluster:Cluster",
-    "Connection": "backup.databases.operators:Connection",
-    "Database": "backup.databases.operators:Database",
-    "DatabaseOperator": "backup.databases.operators:DatabaseOperator",
+    "Connection": "databases.operators:Connection",
+    "Database": "databases.operators:Database",
+    "DatabaseOperator": "databases.operators:DatabaseOperator",
     "DeploymentTool": "kube.changes:DeploymentTool",
     "DriftRule": "cluster_comparison.drift:DriftRule",
     "DumpRestore": "backup.databases.dump_restore:DumpRestore",

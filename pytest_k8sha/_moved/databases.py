@@ -1,4 +1,4 @@
-"""Adapts classes with the protocols of `pytest_k8sha.backup.databases.base` to those that the checks use.
+"""Adapts classes with the protocols of `pytest_k8sha.databases.base` to those that the checks use.
 
 Each adapter also has all attributes of the object that it wraps, because a project's own tests may use them.
 """

@@ -3,13 +3,6 @@
 NAMES = {
     "_plan_file": {"mistakes_of": "_yaml.models:errors_of"},
     "_yaml.tree": {"MAX_DEPTH": "_limits:DEPTH", "MAX_NODES": "_limits:ALIASED_VALUES"},
-    "backup.databases.base": {"Divided": "SplitBrain"},
-    "backup.databases.concurrent_writes": {
-        "Asked": "MemberWrites",
-        "ENOUGH": "MIN_WRITES",
-        "Writing": "ConcurrentWrites",
-    },
-    "backup.databases.operators": {"plugs": "registered"},
     "backup.files": {"FOUND": "LOST_AND_FOUND"},
     "backup.helper_pod": {"Beside": "HelperPod", "made": "temporary_object"},
     "backup.manifests.archive": {"MOST": "_moved.constants:MOST"},
@@ -91,6 +84,9 @@ NAMES = {
     "cluster_verbs.sources": {"INSTALLED": "systems.helm.charts:INSTALLED"},
     "continuity.documents": {"Field": "_yaml.documents:Field", "Model": "_yaml.models:Model"},
     "continuity.drill_record": {"Finding": "DrillFinding"},
+    "databases.base": {"Divided": "SplitBrain"},
+    "databases.concurrent_writes": {"Asked": "MemberWrites", "ENOUGH": "MIN_WRITES", "Writing": "ConcurrentWrites"},
+    "databases.operators": {"plugs": "registered"},
     "drills.monitor": {"Measurement": "ObjectiveResult"},
     "failover.mechanisms.factory": {"credentials": "systems.haproxy.failover_mechanisms:credentials"},
     "failover.scenarios.alert_watch": {

@@ -17,6 +17,7 @@ from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._plan_file import Part, Seconds, paths, placed
 from pytest_k8sha._registry import ExtensionPoint
 from pytest_k8sha._yaml.models import load as typed
+from pytest_k8sha.databases.named import NamedDatabase
 from pytest_k8sha.errors import FileProblem, FileProblems, UsageError
 
 if TYPE_CHECKING:
@@ -194,6 +195,9 @@ class _CommonSections(Part):
         default_factory=list, description="applications that back themselves up (R4)"
     )
     volumes: list[VolumePlan] = Field(default_factory=list, description="claims that are backed up as volumes (R3)")
+    databases: list[NamedDatabase] = Field(
+        default_factory=list, description="databases that discovery misses, or whose credentials it cannot find"
+    )
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from pytest_k8sha.chaos.engine import ChaosEngine
-    from pytest_k8sha.chaos.spec import ExperimentSpec
+    from pytest_k8sha.chaos.spec import ExperimentSpec, OtherSide
     from pytest_k8sha.fleet.cluster import Cluster
 
 CHECK_RISKS = ("outage", "budget", "foreign")
@@ -29,6 +29,7 @@ def pod_fault_spec(
     *,
     container: str = "",
     accept: Sequence[str] = CHECK_RISKS,
+    other_side: OtherSide | None = None,
     **durations: float,
 ) -> ExperimentSpec:
     """Returns the spec of a fault on all of these pods, each given as ``NAME`` or ``NAMESPACE/NAME``.
@@ -37,7 +38,7 @@ def pod_fault_spec(
     """
     selection = {"namespaces": sorted(set(namespaces)), "names": sorted(pods), "container": container}
     with_units = {key: f"{seconds:g}s" for key, seconds in durations.items()}
-    return order(name, action, pods=selection, blastRadius="100%", accept=accept, **with_units)
+    return order(name, action, pods=selection, blastRadius="100%", accept=accept, other_side=other_side, **with_units)
 
 
 def pod_fault(

@@ -152,6 +152,21 @@ class Pods(Choice):
     container: str = Field("", description="the container in each pod, for container-kill")
 
 
+class OtherSide(_Model):
+    """What the targets of a partition can no longer reach, and be reached by."""
+
+    pods: Pods | None = Field(None, description="all pods that match, except the targets")
+    api_server: bool = Field(default=False, description="the Kubernetes API server", alias="apiServer")
+
+    @model_validator(mode="after")
+    def _not_empty(self) -> OtherSide:
+        if self.pods is None and not self.api_server:
+            raise ValueError("give pods, apiServer: true, or both")
+        if self.pods and (self.pods.count or self.pods.percent or self.pods.container):
+            raise ValueError("the other side is all pods that match: leave out count, percent and container")
+        return self
+
+
 class Measure(_Model):
     """A command, run in a pod, that verifies the effect of a fault for which there is no built-in meter."""
 
@@ -196,6 +211,7 @@ ACTIONS: dict[str, dict[str, str]] = {
         "cordon": "the node is marked unschedulable",
         "drain": "cordoned, and its pods evicted, budgets respected",
         "stop-kubelet": "the kubelet stops; its containers keep running",
+        "partition": "the kubelet cannot reach the API server; its containers keep running",
     },
     "pods": {
         "delete": "deleted, with their grace period",
@@ -203,6 +219,7 @@ ACTIONS: dict[str, dict[str, str]] = {
         "evict": "evicted through the eviction API, budgets respected",
         "container-kill": "SIGKILL to every process of a container; the kubelet restarts it",
         "freeze": "SIGSTOP to every process of a container: it keeps its connections open and does not respond",
+        "partition": "packets to and from the other side (`from`) are dropped; all other traffic continues",
     },
     "manifest": {"apply": "the manifest is created, and deleted to undo the fault"},
 }
@@ -218,6 +235,7 @@ class Spec(_Model):
     pods: Pods | None = None
     manifest: Manifest | None = None
     latency: Seconds | None = Field(None, description="for `delay`: the one-way latency")
+    other_side: OtherSide | None = Field(None, description="for a `partition` of pods: the other side", alias="from")
     hold: Seconds = Field(
         0.0, description="how long to hold the fault after its effect is verified; for a manifest, its `duration`"
     )
@@ -253,6 +271,8 @@ class Spec(_Model):
             )
         if (self.action == "delay") != (self.latency is not None):
             raise ValueError("`latency` is required for the action delay, and not allowed otherwise")
+        if (self.action == "partition" and self.pods is not None) != (self.other_side is not None):
+            raise ValueError("`from` is required for a partition of pods, and not allowed otherwise")
         return self
 
     @property

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha import _clock
 from pytest_k8sha._moved.databases import as_database
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases import operators
+from pytest_k8sha.databases import operators
 from pytest_k8sha.errors import ApiError, Inconclusive, K8shaError
 from pytest_k8sha.fleet import undo
 from pytest_k8sha.fleet.undo_names import BOOK
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import ExitStack
 
-    from pytest_k8sha.backup.databases.operators import Connection, Database
+    from pytest_k8sha.databases.operators import Connection, Database
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.fleet.cluster import Cluster

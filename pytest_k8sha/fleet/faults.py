@@ -6,7 +6,7 @@ import inspect
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.providers.base import Faults
+from pytest_k8sha.providers.base import Faults, SupportsPartitions
 
 if TYPE_CHECKING:
     from pytest_k8sha.safety.journal import Journal
@@ -27,6 +27,7 @@ _TARGETS = (
     _Target(
         "container {container} on {node}", ("kill_container", "freeze_container"), ("kill_container", "thaw_container")
     ),
+    _Target("network of {node} {pod}", ("partition",), ("rejoin",)),
     _Target("{component}", ("stop", "kill", "freeze"), ("start", "thaw")),
     _Target("links of {component}", ("cut", "delay"), ("mend",)),
     _Target("certificate of {component}", ("certify",)),
@@ -51,7 +52,7 @@ class JournalledFaults:
         target = next((target for target in _TARGETS if name in (*target.inject, *target.undo)), None)
         if target is None:
             return method
-        signature = inspect.signature(getattr(Faults, name))
+        signature = inspect.signature(getattr(Faults, name, None) or getattr(SupportsPartitions, name))
 
         def call(*args: Any, **kwargs: Any) -> Any:
             arguments = signature.bind(self, *args, **kwargs).arguments

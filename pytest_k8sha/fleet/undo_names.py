@@ -4,3 +4,6 @@ from __future__ import annotations
 
 MESH, COMMAND, MARK, IMAGES = "chaos-mesh", "command", "mark", "images"
 ACTION, HOME, PATCH, BOOK = "failover-plan", "failover-home", "failover-object", "failover-book"
+
+TABLES = "database-tables"
+"""Drops the test tables of a database."""

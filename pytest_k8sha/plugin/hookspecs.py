@@ -9,10 +9,10 @@ import pytest
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.backup.databases.base import Plug
-    from pytest_k8sha.backup.databases.operators import DatabaseOperator
     from pytest_k8sha.chaos.engines.registry import Engines
     from pytest_k8sha.cluster_comparison.engines import Make
+    from pytest_k8sha.databases.base import Plug
+    from pytest_k8sha.databases.operators import DatabaseOperator
     from pytest_k8sha.fleet.fleet import Fleet
     from pytest_k8sha.providers.base import Provider
     from pytest_k8sha.suites.availability.ingress_controllers import Finder
@@ -45,7 +45,7 @@ def pytest_k8sha_chaos_engines(config: pytest.Config) -> Engines:  # type: ignor
 @pytest.hookspec
 def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOperator | Plug]:  # type: ignore[empty-body]
     """Return callables that find additional stateful systems, such as databases:
-    `pytest_k8sha.backup.databases.base`."""
+    `pytest_k8sha.databases.base`."""
 
 
 @pytest.hookspec

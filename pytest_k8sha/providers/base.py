@@ -193,6 +193,32 @@ class SupportsFreezeNodes(Protocol):
         """Pauses every node until `Faults.heal`. The nodes keep their addresses."""
 
 
+@dataclass(frozen=True)
+class Address:
+    """The other side of a partition. ``port`` is a TCP port for measuring the effect. With ``only_port`` only that port
+    is blocked, and otherwise the whole IP address."""
+
+    ip: str
+    port: int
+    only_port: bool = False
+
+    def __str__(self) -> str:
+        return f"[{self.ip}]:{self.port}" if ":" in self.ip else f"{self.ip}:{self.port}"
+
+
+class SupportsPartitions(Protocol):
+    """`Faults` of a cluster with the capability ``faults:partitions``. ``pod`` is a UID, or empty for the node."""
+
+    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
+        """Drops the packets to and from the addresses, until `rejoin` or `Faults.heal`."""
+
+    def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
+        """Returns the addresses that answer a TCP connection. A refusal is an answer."""
+
+    def rejoin(self, node: str, pod: str) -> None:
+        """Idempotent, and does nothing if the pod is gone."""
+
+
 class Tools(Protocol):
     """The programs ``etcd``, ``etcdctl`` and ``etcdutl`` that fit one etcd."""
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.errors import EnvironmentFailure, RequestError, UsageError
 from pytest_k8sha.fleet.undo import UNDO_HANDLERS, OutOfClusterUndo
-from pytest_k8sha.fleet.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES, MARK, PATCH
+from pytest_k8sha.fleet.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES, MARK, PATCH, TABLES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -31,6 +31,12 @@ def _remove_init_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.suites.availability.rollouts import remove_init_container
 
     remove_init_container(cluster, undo)
+
+
+def _drop_tables(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+    from pytest_k8sha.databases.pod_database import drop_journalled_tables
+
+    drop_journalled_tables(cluster, undo)
 
 
 def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
@@ -82,6 +88,7 @@ def _delete_ledger(undo: Mapping[str, Any]) -> None:
 
 _CORE_HANDLERS: Ways = {
     COMMAND: _run_command,
+    TABLES: _drop_tables,
     MARK: _remove_marker,
     IMAGES: _remove_init_container,
     ACTION: OutOfClusterUndo(_run_action),

@@ -10,7 +10,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.backup.databases.operators import Database
+    from pytest_k8sha.backup.plan import Plan
+    from pytest_k8sha.databases.operators import Database
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
@@ -120,12 +121,14 @@ def demands(request: pytest.FixtureRequest) -> Mapping[str, TrialThreshold]:
 
 
 @pytest.fixture
-def databases(cluster: Cluster, namespaces: list[str], request: pytest.FixtureRequest) -> list[Database]:
-    """The databases that a registered operator or plugin finds. Without one, the check is not evaluated."""
+def databases(
+    cluster: Cluster, namespaces: list[str], restore_plan: Plan, request: pytest.FixtureRequest
+) -> list[Database]:
+    """The databases that the plan names or discovery finds. Without one, the check is not evaluated."""
     from pytest_k8sha.suites.availability.database_replication import found
 
     answers = request.config.hook.pytest_k8sha_stateful_plugs(config=request.config)
-    return found(cluster, namespaces, [operator for answer in answers for operator in answer])
+    return found(cluster, namespaces, [operator for answer in answers for operator in answer], restore_plan.databases)
 
 
 @pytest.fixture(scope="session")

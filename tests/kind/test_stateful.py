@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases.operators import Database
 from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.databases.operators import Database
 from pytest_k8sha.errors import NotEvaluated
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.probes import traffic_thresholds

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
-from pytest_k8sha.backup.databases.operators import Database
+from pytest_k8sha.databases.operators import Database
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

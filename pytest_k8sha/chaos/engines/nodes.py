@@ -1,4 +1,4 @@
-"""Node faults: power loss, a stopped kubelet, cordon and drain."""
+"""Node faults: power loss, a stopped kubelet, a partition from the API server, cordon and drain."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.chaos import preflight
 from pytest_k8sha.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.chaos.engines.blocking_budgets import Blockage, BlockingBudgets, is_by_budget
+from pytest_k8sha.chaos.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.chaos.engines.pods import evict
 from pytest_k8sha.chaos.spec import order
 from pytest_k8sha.errors import ApiError, RequestError, UsageError
@@ -19,7 +20,7 @@ from pytest_k8sha.kube.selectors import selects
 from pytest_k8sha.workloads.model import CONTROL_PLANE, ZONE, is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from pytest_k8sha.chaos.engine import Plan
     from pytest_k8sha.chaos.spec import ExperimentSpec, Nodes
@@ -52,13 +53,14 @@ class NodesEngine:
 
     After a drain, ``blocked`` has the pods that could not be evicted, with the last response of the API server. Such a
     drain does not count as injected, unless ``partly`` is set because the caller evaluates those pods. ``blockages``
-    has the pods that a PodDisruptionBudget blocks permanently. The drain does not wait for them.
+    has the pods that a PodDisruptionBudget blocks permanently. The drain does not wait for them. With
+    ``only`` (namespaces and names), a drain evicts no other pods, like ``kubectl drain --pod-selector``.
     """
 
     name = "nodes"
 
-    def __init__(self, cluster: Cluster, *, partly: bool = False) -> None:
-        self._cluster, self._partly = cluster, partly
+    def __init__(self, cluster: Cluster, *, partly: bool = False, only: Collection[tuple[str, str]] = ()) -> None:
+        self._cluster, self._partly, self._only = cluster, partly, only
         self._entries: dict[str, int] = {}
         self._waiting: set[Target] = set()
         self._refused: set[Target] = set()
@@ -84,6 +86,10 @@ class NodesEngine:
                 value=", ".join(sorted(unknown)),
                 allowed=[n["metadata"]["name"] for n in nodes],
             )
+        if order.spec.action == "partition":
+            provider_partitions(self._cluster)
+            if any(CONTROL_PLANE in labels_of(n) and _fits(n, selection) for n in nodes):
+                raise UsageError(f"{order.name}: a control plane node cannot be partitioned from its own API server")
         self._taints = {
             n["metadata"]["name"]: {key for key in _taints(n) if not key.startswith(CONDITION_TAINT_PREFIX)}
             for n in nodes
@@ -129,6 +135,8 @@ class NodesEngine:
                     self._cluster.faults.stop_heartbeat(target.name)
                 case "stop-kubelet":
                     self._cluster.faults.stop_kubelet(target.name)
+                case "partition":
+                    provider_partitions(self._cluster).partition(target.name, "", api_endpoints(self._cluster))
                 case "cordon" | "drain":
                     self._cordon(target.name)
                 case _:
@@ -168,6 +176,8 @@ class NodesEngine:
                 plan.undo_each(lambda target: self._cluster.faults.resume_heartbeat(target.name))
             case "stop-kubelet":
                 plan.undo_each(lambda target: self._cluster.faults.start_kubelet(target.name))
+            case "partition":
+                plan.undo_each(lambda target: provider_partitions(self._cluster).rejoin(target.name, ""))
             case _:  # API requests only, so this works without a provider
                 plan.undo_each(lambda target: self._uncordon(target.name))
 
@@ -189,6 +199,8 @@ class NodesEngine:
         evictable = [
             p for p in pods if p["spec"].get("nodeName") in names and not _is_skipped_by_drain(p) and preflight.runs(p)
         ]
+        if self._only:
+            evictable = [p for p in evictable if (p["metadata"]["namespace"], p["metadata"]["name"]) in self._only]
         self.left = sorted(preflight.pod_target(p) for p in evictable if not preflight.owner_of(p))
         return {preflight.pod_target(p) for p in evictable if preflight.owner_of(p)}
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.chaos.engine import CHAOS_ENGINES
 from pytest_k8sha.chaos.engines.control_plane import MembersEngine
 from pytest_k8sha.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.chaos.engines.partition import PartitionEngine
 from pytest_k8sha.chaos.engines.pods import PodsEngine
 from pytest_k8sha.errors import NotEvaluated
 
@@ -50,6 +51,8 @@ def engine_for(cluster: Cluster, order: ExperimentSpec, more: Engines = MappingP
     Raises `NotEvaluated` if no engine handles the API group of the manifest.
     """
     block = order.spec.manifest
+    if order.spec.other_side is not None:
+        return PartitionEngine(cluster)
     if block is None:
         return ENGINES[order.spec.block](cluster)
     group = str(block.object.get("apiVersion", "")).partition("/")[0]

@@ -7,15 +7,16 @@ from typing import TYPE_CHECKING
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._moved.databases import as_database
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases import operators
 from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.databases import discovery, operators
 from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from pytest_k8sha.backup.databases.operators import Database
     from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.databases.named import NamedDatabase
+    from pytest_k8sha.databases.operators import Database
     from pytest_k8sha.fleet.cluster import Cluster
 
 CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:SI-13", "DORA:7")
@@ -24,15 +25,23 @@ MAX_REPLICATION_LAG = 10.0
 """Seconds within which a replica must receive a write. A failover either loses the lag or waits for it."""
 
 
-def found(cluster: Cluster, namespaces: Collection[str] = (), plugins: Iterable[object] = ()) -> list[Database]:
-    """Returns the databases that the registered operators and ``plugins`` find. Raises `NotEvaluated` if there is none,
-    with the labels that were searched for."""
-    registered = operators.registered(plugins)
-    databases = [database for operator in registered for database in operator.discover(cluster, namespaces)]
+def found(
+    cluster: Cluster,
+    namespaces: Collection[str] = (),
+    plugins: Iterable[object] = (),
+    named: Iterable[NamedDatabase] = (),
+) -> list[Database]:
+    """Returns the ``named`` databases, and those that discovery and ``plugins`` find. Raises `NotEvaluated` if there is
+    none, with what was searched for."""
+    plugins = list(plugins)
+    databases = operators.discover(cluster, namespaces, named, plugins)
     if not databases:
         where = f"in {', '.join(sorted(namespaces))}" if namespaces else f"on cluster {cluster.name}"
-        selectors = "; ".join(f"{operator.engine}: pods with {operator.selector}" for operator in registered)
-        raise NotEvaluated(f"no database was found {where}; looked for {selectors}")
+        selectors = [f"{operator.engine}: pods with {operator.selector}" for operator in operators.registered(plugins)]
+        raise NotEvaluated(
+            f"no database was found {where}; looked for {'; '.join([*selectors, *discovery.describe()])}",
+            remedy="name it under `databases` in the restore plan",
+        )
     return databases
 
 

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.databases import operators
 from pytest_k8sha.backup.databases.dump_files import DUMPS, DumpFiles
 from pytest_k8sha.backup.databases.dump_restore import DumpRestore
 from pytest_k8sha.checks.catalogue import check
 from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.databases import operators
 from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.kube.timestamps import hours
 from pytest_k8sha.model import Verdict

@@ -9,8 +9,12 @@ from pytest_k8sha import _wait
 from pytest_k8sha.errors import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.systems.kind.engine import CONTROL_PLANE
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
+from pytest_k8sha.systems.kind.partitions import Partitions
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.providers.base import Address
     from pytest_k8sha.systems.kind.engine import Engine, NodeContainer
 
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -41,7 +45,7 @@ class KindFaults:
 
     def __init__(self, engine: Engine, cluster: str) -> None:
         self._engine, self._cluster = engine, cluster
-        self._inside = NodeProcesses(engine)
+        self._inside, self._partitions = NodeProcesses(engine), Partitions(engine)
 
     # --- nodes ---------------------------------------------------------------------------------------------------
 
@@ -92,6 +96,17 @@ class KindFaults:
 
     def thaw_container(self, node: str, container: str) -> None:
         self._inside.thaw(self._node(node, self._nodes()).name, container)
+
+    # --- the network ---------------------------------------------------------------------------------------------
+
+    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
+        self._partitions.partition(self._node(node, self._nodes()).name, pod, addresses)
+
+    def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
+        return self._partitions.reaches(self._node(node, self._nodes()).name, pod, addresses)
+
+    def rejoin(self, node: str, pod: str) -> None:
+        self._partitions.rejoin(self._node(node, self._nodes()).name, pod)
 
     # --- programs of the control plane ---------------------------------------------------------------------------
 
@@ -166,8 +181,8 @@ class KindFaults:
         return completed.stdout.strip() if completed.code == 0 else ""
 
     def heal(self) -> None:
-        """Starts all nodes, kubelets and control-plane components, and thaws all processes. Waits until each API server
-        is ready and each restarted node has renewed its lease.
+        """Starts all nodes, kubelets and control-plane components, thaws all processes and ends all partitions. Waits
+        until each API server is ready and each restarted node has renewed its lease.
 
         Raises `WaitTimeout` if the cluster does not recover.
         """
@@ -175,6 +190,7 @@ class KindFaults:
         for node in self._nodes():
             self._up(node)
             self._inside.thaw_all(node.name)
+            self._partitions.rejoin_all(node.name)
         for node in self._control_planes():
             for component in COMPONENTS:
                 self._put_back(node.name, component)

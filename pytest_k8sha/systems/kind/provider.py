@@ -114,6 +114,7 @@ class KindProvider(Provider):
             "faults:heartbeat": f"{how}: a node container is killed and started",
             "faults:kubelet": f"{how}: the kubelet in a node container is stopped and started",
             "faults:containers": f"{how}: containers of pods are killed, frozen and thawed in their node container",
+            "faults:partitions": f"{how}: iptables drops the packets of pods and nodes",
             "faults:members": f"{how}: programs of control-plane nodes are stopped, killed, frozen and started",
         }
         members = state.details.get("members", 1)

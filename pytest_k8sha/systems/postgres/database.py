@@ -10,7 +10,7 @@ from pytest_k8sha import _clock
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._registry import ExtensionPoint
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases import operators
+from pytest_k8sha.databases import operators
 from pytest_k8sha.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.fleet import undo
 from pytest_k8sha.fleet.undo_names import COMMAND
@@ -57,7 +57,7 @@ kubernetes/citus_k8s.yaml). Each group has its own leader. Group 0 is the coordi
 
 
 class PostgresConnection:
-    """A connection to one server, primary or not. Implements `pytest_k8sha.backup.databases.operators.Connection`.
+    """A connection to one server, primary or not. Implements `pytest_k8sha.databases.operators.Connection`.
 
     ``open_reader`` returns another session for `read`, which may take longer than a write.
     """

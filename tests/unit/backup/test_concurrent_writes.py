@@ -10,7 +10,7 @@ from typing import Any, Self, cast
 
 import pytest
 
-from pytest_k8sha.backup.databases.concurrent_writes import ConcurrentWrites, MemberWrites
+from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites, MemberWrites
 from pytest_k8sha.errors import Inconclusive, TransportError
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.probes.stores import SqlRefused

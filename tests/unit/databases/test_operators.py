@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases import operators
-from pytest_k8sha.backup.databases.base import SplitBrain
-from pytest_k8sha.backup.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.backup.databases.dump_restore import DumpRestore
 from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.databases import operators
+from pytest_k8sha.databases.base import SplitBrain
+from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.drills.clients import LeaderStore
 from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.model import Verdict

@@ -9,12 +9,14 @@ from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._moved.databases import as_operator
 from pytest_k8sha._registry import ExtensionPoint
 from pytest_k8sha._wait import eventually
+from pytest_k8sha.databases.engine import DATABASE_ENGINES
 from pytest_k8sha.errors import Inconclusive
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
     from contextlib import AbstractContextManager
 
+    from pytest_k8sha.databases.named import NamedDatabase
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.probes.writes import Outcome, Record
 
@@ -108,14 +110,23 @@ def registered(extra: Iterable[object] = ()) -> list[DatabaseOperator]:
     return [as_operator(operator, Inconclusive) for operator in (*DATABASE_OPERATORS, *extra)]
 
 
-def discover(cluster: Cluster, namespaces: Collection[str]) -> list[Database]:
-    """Returns the databases that the registered operators find in the namespaces."""
-    return [database for operator in registered() for database in operator.discover(cluster, namespaces)]
+def discover(
+    cluster: Cluster, namespaces: Collection[str], named: Iterable[NamedDatabase] = (), extra: Iterable[object] = ()
+) -> list[Database]:
+    """Returns the databases in the namespaces: those that the plan names, those that the registered operators and
+    ``extra`` find, and those in the remaining pods. A pod belongs to only one."""
+    from pytest_k8sha.databases import discovery
+
+    found = [database for operator in registered(extra) for database in operator.discover(cluster, namespaces)]
+    members = [{(database.namespace, member) for member in database.members()} for database in found]
+    others = discovery.discover(cluster, namespaces, named, set().union(*members))
+    taken = {(database.namespace, member) for database in others for member in database.members()}
+    return [*(database for database, pods in zip(found, members, strict=True) if not pods & taken), *others]
 
 
 def engines() -> str:
     """Returns the names of the registered database products for a message, joined by "or"."""
-    return " or ".join(sorted({operator.engine for operator in registered()}))
+    return " or ".join(sorted({*(operator.engine for operator in registered()), *(e.name for e in DATABASE_ENGINES)}))
 
 
 def primary_of(database: Database) -> str:

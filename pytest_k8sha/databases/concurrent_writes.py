@@ -3,16 +3,19 @@ leader."""
 
 from __future__ import annotations
 
-from contextlib import ExitStack, suppress
+from bisect import bisect
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
-from itertools import pairwise
+from functools import partial
+from itertools import groupby, pairwise
 from math import inf
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._moved.databases import as_database
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases.operators import primary_of, read_table
+from pytest_k8sha.databases.operators import await_primary, primary_of, read_table
+from pytest_k8sha.databases.pod_database import PodDatabase
 from pytest_k8sha.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.model import nonce
 from pytest_k8sha.probes.interval import Interval
@@ -22,18 +25,38 @@ from pytest_k8sha.probes.split_brain import AcknowledgedWrite, find_split_brain,
 from pytest_k8sha.probes.writes import Outcome
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
     from types import TracebackType
 
-    from pytest_k8sha.backup.databases.operators import Connection, Database
+    from pytest_k8sha.databases.operators import Connection, Database
     from pytest_k8sha.probes.loss import Loss
-    from pytest_k8sha.probes.writes import Attempt
+    from pytest_k8sha.probes.writes import Attempt, Record
 
 RATE = 4.0
 """Writes per second to each member."""
 
 MIN_WRITES = 5
 """Writes that must be acknowledged before a fault, so that there is data to lose."""
+
+
+SETTLE_TIMEOUT = 60.0
+"""Seconds after a fault for an old primary to step down."""
+
+
+@dataclass(frozen=True)
+class Overlap:
+    """Two members acknowledged writes at the same time. ``duration`` runs from the first write of the ``new`` primary
+    to the last write of the ``old`` one."""
+
+    old: str
+    new: str
+    duration: Interval
+
+    @classmethod
+    def between(cls, first: AcknowledgedWrite, last: AcknowledgedWrite) -> Overlap:
+        duration = Interval(max(0.0, last.invoked - first.settled), last.settled - first.invoked)
+        return cls(last.member, first.member, duration)
 
 
 @dataclass
@@ -52,6 +75,11 @@ class MemberWrites:
     def taken(self) -> list[AcknowledgedWrite]:
         return taken(self.attempts(), lambda _: self.name, self.seat.term)
 
+    def periods(self) -> list[list[AcknowledgedWrite]]:
+        """Returns the acknowledged writes, split wherever the member refused one."""
+        refused = [attempt.seq for attempt in self.attempts() if attempt.outcome is Outcome.FAIL]
+        return [list(writes) for _, writes in groupby(self.taken(), lambda write: bisect(refused, write.seq))]
+
 
 @dataclass
 class ConcurrentWrites:
@@ -66,11 +94,20 @@ class ConcurrentWrites:
     leader: str = ""
     """The leader when the writes began."""
     members: list[MemberWrites] = field(default_factory=list)
+    multi_primary: bool = field(default=False, init=False)
     _tables: ExitStack = field(default_factory=ExitStack, init=False, repr=False, compare=False)
 
     def __enter__(self) -> Self:
         self.system = as_database(self.system)
         self.leader = primary_of(self.system)
+        if isinstance(self.system, PodDatabase):
+            statuses = self.system.statuses()[0]
+            self.multi_primary = any(status.component for status in statuses.values())
+            for member, status in statuses.items():
+                if status.writable_replica:
+                    raise Inconclusive(
+                        f"test writes would make the replica {member} diverge: {status.writable_replica}"
+                    )
         names, token = self.system.members(), nonce("k8sha").replace("-", "_")
         tables = [f"{token}_{number}" for number in range(len(names))]
         self._tables.enter_context(self.system.temporary_tables(tables))
@@ -183,8 +220,9 @@ class ConcurrentWrites:
 
         Raises `Inconclusive` if no write was acknowledged at all, and the errors of `read_table`.
         """
+        read = self._reader()
         losses = {
-            member.name: member.ledger.compare(read_table(self.system, member.place), inject=inject)
+            member.name: member.ledger.compare(read(member.place), inject=inject)
             for member in self.members
             if member.taken()
         }
@@ -194,6 +232,54 @@ class ConcurrentWrites:
 
     def rivals(self) -> tuple[AcknowledgedWrite, AcknowledgedWrite] | None:
         return find_split_brain(self.taken())
+
+    def _reader(self) -> Callable[[str], list[Record]]:
+        """Reads from the primary. If two remain, it reads from the one that took over, as new clients would."""
+        writes = self.taken()
+        try:
+            if writes:
+                await_primary(self.system, SETTLE_TIMEOUT)
+        except WaitTimeout:
+            primaries = self.system.primaries()
+            successors = [write.member for write in writes if write.member != self.leader and write.member in primaries]
+            if not successors:
+                raise
+
+            def read(table: str) -> list[Record]:
+                with closing(self.system.connect(successors[-1], table)) as connection:
+                    return connection.read()
+
+            return read
+        return partial(read_table, self.system)
+
+    def overlap(self) -> Overlap | None:
+        """Returns how long two members acknowledged writes at the same time, or None if they never did.
+
+        Without terms, that is when one member's write lies between two writes of another that refused none in between.
+        """
+        writes = self.taken()
+        if all(write.term for write in writes):
+            if (rivals := self.rivals()) is None:
+                return None
+            first, second = rivals
+            return Overlap.between(first, [w for w in writes if (w.member, w.term) == (second.member, second.term)][-1])
+        periods = sorted((p for member in self.members for p in member.periods()), key=lambda p: p[0].settled)
+        for period in periods:
+            begin, end = period[0], period[-1]
+            for write in writes:
+                if write.member != begin.member and begin.settled < write.invoked and write.settled < end.invoked:
+                    return Overlap.between(write, end)
+        return None
+
+    def overlap_of_sides(self, partition: Interval) -> Overlap | None:
+        """Like `overlap`, for multi-primary replication: whether the original leader and the other members both
+        acknowledged writes during a partition between them."""
+        writes = [write for write in self.taken() if partition.lo < write.invoked and write.settled < partition.hi]
+        isolated = [write for write in writes if write.member == self.leader]
+        others = [write for write in writes if write.member != self.leader]
+        if isolated and others and others[0].settled < isolated[-1].invoked:
+            return Overlap.between(others[0], isolated[-1])
+        return None
 
 
 def _answered(attempt: Attempt) -> bool:

@@ -1,6 +1,6 @@
 """The database protocols of earlier releases, which ``pytest_k8sha_stateful_plugs`` still accepts.
 
-The checks use the protocols of `pytest_k8sha.backup.databases.operators`, and so should new code.
+The checks use the protocols of `pytest_k8sha.databases.operators`, and so should new code.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup.databases.operators import SplitBrain as SplitBrain
+from pytest_k8sha.databases.operators import SplitBrain as SplitBrain
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence

@@ -1,0 +1,1 @@
+"""Finds replicated databases, writes to their members, and injects faults into their primaries."""

@@ -1,0 +1,205 @@
+"""Injects a fault into the primary of each database during writes, and records what its clients see."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha._registry import ExtensionPoint
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.chaos.engine import Observation
+from pytest_k8sha.chaos.experiment import Blocked, Experiment
+from pytest_k8sha.chaos.faults import pod_fault_spec
+from pytest_k8sha.chaos.lock import ClusterLock
+from pytest_k8sha.databases import faults
+from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.kube.objects import is_serving
+from pytest_k8sha.probes.interval import Interval
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.chaos.spec import ExperimentSpec
+    from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites
+    from pytest_k8sha.databases.engine import Replication
+    from pytest_k8sha.databases.operators import Database
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.probes.split_brain import AcknowledgedWrite
+    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+
+REJOIN_TIMEOUT = 180.0
+"""The minimum seconds that a failed member gets to rejoin, and to be a synchronous replica again if there was one. It
+may have to copy all data, however short the failover objective is."""
+
+LOCK_MARGIN = REJOIN_TIMEOUT + 240.0
+"""Seconds that the check may take in addition to the time allowed for the failovers."""
+
+RESPONSE_TIMEOUT = 60.0
+"""Seconds for the first writes to be accepted, for the cluster to report a killed container, and for the failed member
+to respond again. Long enough to open two database sessions in a row."""
+
+OVERLAP_WATCH = 5.0
+"""Seconds that a partition lasts after another member has taken over, to see whether the old primary still writes."""
+
+MAX_PARTITION = 600.0
+"""The longest that a partition is held to outlast a database's own failure detection."""
+
+
+@dataclass(frozen=True)
+class FailoverRemedies:
+    """The remedies for a database product, whose name in reports is ``engine``: for a write ``outage`` that lasts too
+    long, and for ``data_loss`` or split brain."""
+
+    engine: str
+    outage: str = "run two members or more, and let an operator promote one automatically"
+    data_loss: str = "replicate each write before it is acknowledged"
+
+
+FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint("failover_remedies")
+
+
+@dataclass(eq=False)
+class Case:
+    """One database whose primary gets the fault ``action``. ``inject`` is the time of the fault on the monotonic clock,
+    or None without a fault. ``guarded`` says whether replication was synchronous before it."""
+
+    system: Database
+    writing: ConcurrentWrites
+    action: str
+    guarded: bool
+    inject: Interval | None = None
+    resumed: AcknowledgedWrite | None = None
+    problem: str = ""
+    replication: Replication | None = None
+    error: K8shaError | None = None
+    """Why the fault was not injected."""
+    effective: Interval | None = None
+    """From when the fault's effect was measured until it was undone."""
+
+    def __str__(self) -> str:
+        return str(self.system)
+
+    @property
+    def what(self) -> str:
+        return f"{self.writing.leader} {faults.DESCRIPTIONS[self.action]}"
+
+    @property
+    def remedies(self) -> FailoverRemedies:
+        matching = (remedies for remedies in FAILOVER_REMEDIES if str(self).startswith(f"{remedies.engine} "))
+        general, own = next(matching, FailoverRemedies("")), self.replication
+        if own is None:
+            return general
+        outage, data_loss = own.outage_remedy or general.outage, own.loss_remedy or general.data_loss
+        return FailoverRemedies(general.engine, outage, data_loss)
+
+    def order(self, demand: TrialThreshold) -> ExperimentSpec:
+        """Returns the experiment that kills or freezes the primary."""
+        leader = self.writing.leader
+        return pod_fault_spec(
+            f"{self.action}-{leader}"[:63].rstrip("-"),
+            self.action,
+            [self.system.namespace],
+            [leader],
+            container=self.system.container(leader),
+            prove_within=RESPONSE_TIMEOUT,
+            recover_within=max(REJOIN_TIMEOUT, 2 * demand.within),
+        )
+
+    def steady(self) -> Observation:
+        """Whether writes are as durable as before the fault. A replica that has just rejoined may replicate
+        asynchronously at first."""
+        try:
+            durable = not self.guarded or self.system.is_synchronous()
+        except K8shaError as error:
+            return Observation(holds=None, seen=str(error))
+        durability = "as before" if durable else "on only one member, but on two before the fault"
+        return Observation(holds=durable, seen=f"{self} stores writes {durability}")
+
+    def look(self) -> bool:
+        """Whether the database accepts writes again during the fault.
+
+        A frozen primary must also have been sent a write after the failover, because the check evaluates its response
+        once it resumes.
+        """
+        frozen = self.action == faults.FREEZE
+        if self.resumed is None and self.inject is not None:
+            self.resumed = self.writing.resumed(self.inject.hi, elsewhere=frozen)
+        return self.resumed is not None and (not frozen or self.writing.is_asked(self.resumed.settled))
+
+
+def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> None:
+    """Injects the faults concurrently. Each is undone when its database accepts writes again, or at the timeout. Errors
+    are stored in the cases, so that the other databases are still evaluated."""
+    if not cases:
+        return
+    with (
+        ClusterLock(cluster, "leaders", LOCK_MARGIN + 3 * threshold.within) as lock,
+        ThreadPoolExecutor(len(cases)) as pool,
+    ):
+        list(pool.map(lambda case: _run_case(cluster, case, threshold, lock), cases))
+
+
+def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: ClusterLock) -> None:
+    recover_within = max(REJOIN_TIMEOUT, 2 * threshold.within)
+
+    def steady() -> Observation:
+        return Observation.all_of([_members_ready(cluster, case), case.steady()])
+
+    try:
+        with ExitStack() as fault:
+            injected: list[Interval] = []
+            for spec, engine in faults.experiments(
+                cluster, case.system, case.writing.leader, case.action, recover_within
+            ):
+                # Only the outermost experiment waits for the database, which cannot be steady during its fault.
+                experiment = Experiment(cluster, spec, engine, steady=None if injected else steady, within=lock)
+                fault.enter_context(experiment.running())
+                injected.append(Interval(*experiment.report.injected))
+            case.inject, verified = injected[0], _clock.now()
+            if case.action == faults.DRAIN:
+                case.inject = Interval(injected[0].lo, verified)  # the evictions follow the cordon
+            try:
+                _hold(case, threshold, verified)
+            finally:
+                case.effective = Interval(verified, _clock.now())
+    except K8shaError as error:
+        case.problem = str(error)
+        case.error = error if isinstance(error, (Blocked, NotEvaluated)) else None
+
+
+def _members_ready(cluster: Cluster, case: Case) -> Observation:
+    """After a drain, the node is steady long before the evicted members are."""
+    if case.action != faults.DRAIN:
+        return Observation(holds=True, seen="")
+    pods = {pod["metadata"]["name"]: pod for pod in cluster.resource("v1", "Pod").list(case.system.namespace)}
+    ready = sum(name in pods and is_serving(pods[name]) for name in case.system.members())
+    return Observation(ready >= len(case.writing.members), f"{ready} of {len(case.writing.members)} members are ready")
+
+
+def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
+    if case.action in faults.PARTITIONS:
+        _hold_partition(case, threshold, verified)
+        return
+    with suppress(WaitTimeout):
+        eventually(case.look, what=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
+
+
+def _hold_partition(case: Case, threshold: TrialThreshold, verified: float) -> None:
+    """Holds the partition until another member has taken over. A primary that keeps accepting writes is watched for
+    longer than its database needs to detect a failure, because a second primary may still appear."""
+    detection = case.replication.detection if case.replication else None
+    watch = threshold.within if detection is None else min(1.5 * detection + 2 * OVERLAP_WATCH, MAX_PARTITION)
+    deadline = _clock.Deadline(max(watch, threshold.within))
+    while True:
+        writes, now = [write for write in case.writing.taken() if write.invoked > verified], _clock.now()
+        takeover = next((write for write in writes if write.member != case.writing.leader), None)
+        recent = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
+        case.resumed = takeover or recent
+        if takeover and now - takeover.settled >= OVERLAP_WATCH:
+            return
+        if not takeover and (deadline.passed or (recent and deadline.spent >= watch)):
+            return
+        _clock.pause(0.2)

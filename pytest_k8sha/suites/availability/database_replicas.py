@@ -1,0 +1,171 @@
+"""Checks the replicas and Services of databases: replication after a restart, read-only mode, and endpoints."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha._moved.databases import as_database
+from pytest_k8sha.chaos.engines.pods import PodsEngine
+from pytest_k8sha.chaos.experiment import Experiment, NotRecovered
+from pytest_k8sha.chaos.faults import pod_fault_spec
+from pytest_k8sha.chaos.lock import ClusterLock
+from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.databases.failover_trial import LOCK_MARGIN, REJOIN_TIMEOUT
+from pytest_k8sha.databases.operators import await_primary, primary_of
+from pytest_k8sha.databases.pod_database import PodDatabase
+from pytest_k8sha.databases.services import services_of
+from pytest_k8sha.errors import Inconclusive, K8shaError
+from pytest_k8sha.model import nonce
+from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.databases.operators import Database
+    from pytest_k8sha.fleet.cluster import Cluster
+
+CATCH_UP_TIMEOUT = 45.0
+"""Seconds for a restarted replica to receive a new write after its pod is ready."""
+
+
+@check(
+    "AVL-DBS-005",
+    "A replica of a database replicates again after its pod is restarted",
+    severity="high",
+    impact="disrupt",
+    why="Replication that was started by hand, or only at the first start, ends with the next restart of the pod.",
+    remedy="Configure replication so that it starts with the server, and keep enough log for a replica to catch up.",
+    controls=CONTROLS,
+    requires=["nodes:real"],
+)
+def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: Judge) -> None:
+    with ClusterLock(cluster, "replicas", LOCK_MARGIN) as lock, ThreadPoolExecutor(len(databases) or 1) as pool:
+        list(pool.map(lambda database: _restart_replica(cluster, as_database(database), judge, lock), databases))
+
+
+def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: ClusterLock) -> None:
+    try:
+        replicas = sorted(set(database.members()) - {primary_of(database)})
+        if not replicas:
+            judge.skip(database, "it has no replica")
+            return
+        replica = replicas[-1]
+        if lagging := database.lagging(MAX_REPLICATION_LAG):
+            raise Inconclusive(f"{', '.join(lagging)} did not replicate before the restart; see AVL-DBS-001")
+        spec = pod_fault_spec(
+            "restart-replica", "delete", [database.namespace], [replica], recover_within=REJOIN_TIMEOUT
+        )
+        started = _clock.now()
+        try:
+            Experiment(cluster, spec, PodsEngine(cluster), within=lock).run()
+        except NotRecovered:
+            lagging = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
+        else:
+            await_primary(database)
+            lagging = database.lagging(CATCH_UP_TIMEOUT)
+    except K8shaError as error:
+        judge.unsure(database, str(error))
+        return
+    problems = "; ".join(f"{member}: {problem}" for member, problem in lagging.items())
+    judge.that(
+        not lagging,
+        database,
+        seen=f"{replica} was restarted; {problems or f'it had a new write after {_clock.now() - started:.0f} s'}",
+        code="replication-not-restarted",
+        namespace=database.namespace,
+    )
+
+
+@check(
+    "AVL-DBS-006",
+    "The replicas of a database refuse writes",
+    severity="high",
+    impact="disrupt",
+    why="A write that reaches a replica exists nowhere else, and may stop replication.",
+    remedy="Make every replica read-only, also for administrators.",
+    controls=CONTROLS,
+    requires=["nodes:real"],
+)
+def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
+    _each(judge, databases, _judge_read_only)
+
+
+def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
+    """Sends no write to a replica that says it would accept one, because that would make it diverge."""
+    statuses, errors = database.statuses()
+    for member, error in errors.items():
+        judge.unsure(f"{database}: {member}", error)
+    replicas = {member: status for member, status in statuses.items() if not status.primary}
+    if not replicas:
+        judge.skip(database, "every member is a primary")
+        return
+    table = nonce("k8sha").replace("-", "_")
+    with database.temporary_tables([table]):
+        for member, status in replicas.items():
+            subject, problem = f"{database}: {member}", status.writable_replica
+            try:
+                problem = problem or ("" if _refuses(database, member, table) else "it acknowledged a write")
+            except K8shaError as error:
+                judge.unsure(subject, str(error))
+            else:
+                judge.that(not problem, subject, seen=problem or "it refused a write", code="replica-writable")
+
+
+def _refuses(database: PodDatabase, member: str, table: str) -> bool:
+    """The reads before and after show that neither a missing table nor a lost connection caused the refusal."""
+    with closing(database.session(member)) as session:
+        session.read(table)
+        try:
+            session.write(table, 0, b"k8sha")
+        except SqlRefused:
+            return not session.read(table)
+    return False
+
+
+@check(
+    "AVL-DBS-007",
+    "A database's Service for writes leads to its primary, and its Service for reads leads to its replicas",
+    severity="high",
+    impact="disrupt",
+    why="A Service that selects a role label which nothing sets has no endpoints, although every pod is ready.",
+    remedy="Let the failover mechanism label each pod with its role, and select that label.",
+    controls=CONTROLS,
+    requires=["nodes:real"],
+)
+def check_services(databases: list[Database], judge: Judge) -> None:
+    _each(judge, databases, _judge_services)
+
+
+def _judge_services(judge: Judge, database: PodDatabase) -> None:
+    await_primary(database)
+    statuses, errors = database.statuses()
+    primaries = [member for member, status in statuses.items() if status.primary]
+    services = services_of(database)
+    if not services:
+        judge.skip(database, "no Service leads to its port")
+    for service in services:
+        subject = f"{database}: Service {service.name}"
+        if not service.role:
+            judge.skip(subject, "neither its selector nor its name says whether it is for writes or for reads")
+        elif unknown := set(service.endpoints) & set(errors):
+            judge.unsure(subject, errors[min(unknown)])
+        else:
+            problem = service.problem(primaries, statuses)
+            seen = problem or f"this {service.role} Service leads to {', '.join(service.endpoints) or 'no replica'}"
+            judge.that(not problem, subject, seen=seen, code="service-wrong-member")
+
+
+def _each(judge: Judge, databases: Sequence[Database], evaluate: Callable[[Judge, PodDatabase], None]) -> None:
+    for database in databases:
+        if not isinstance(database, PodDatabase):
+            judge.skip(database, "its plugin does not report the status of each member")
+            continue
+        try:
+            evaluate(judge.within(database.namespace), database)
+        except K8shaError as error:
+            judge.unsure(database, str(error))

@@ -1,0 +1,102 @@
+"""Drops packets with iptables, in the network namespace of a pod or of a node container."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.errors import EnvironmentFailure
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.providers.base import Address
+    from pytest_k8sha.systems.kind.engine import Engine
+
+CHAIN = "K8SHA-PARTITION"
+
+CONNECT_TIMEOUT = 2
+"""Seconds after which a connection counts as dropped."""
+
+_NO_POD = 44
+
+_ENTER = f"""
+enter=
+if [ -n "$1" ]; then
+  labels='labels."io.cri-containerd.kind"==sandbox,labels."io.kubernetes.pod.uid"=='$1
+  pid=$(for id in $(ctr -n k8s.io containers ls -q "$labels"); do ctr -n k8s.io tasks ps "$id" 2> /dev/null; done |
+    awk '/^[0-9]/ {{ print $1; exit }}')
+  [ -n "$pid" ] || exit {_NO_POD}
+  enter="nsenter --net --target $pid"
+fi
+shift
+"""
+"""Finds the pod's sandbox, which keeps its network namespace while its containers restart."""
+
+_REMOVE = f"""
+remove() {{
+  for tool in iptables ip6tables; do
+    "$@" $tool -w -t raw -S {CHAIN} > /dev/null 2>&1 || continue
+    "$@" $tool -w -t raw -F {CHAIN} || return
+    for hook in PREROUTING OUTPUT; do while "$@" $tool -w -t raw -D $hook -j {CHAIN} 2> /dev/null; do :; done; done
+    "$@" $tool -w -t raw -X {CHAIN}
+  done
+}}
+"""
+
+_CONNECT = f"""
+while [ $# -gt 0 ]; do
+  (
+    error=$(LC_ALL=C $enter timeout {CONNECT_TIMEOUT} bash -c 'exec 3<> "/dev/tcp/$0/$1"' "$1" "$2" 2>&1)
+    case $?:$error in 0:* | *refused*) echo "$1 $2" ;; esac
+  ) &
+  shift 2
+done
+wait
+"""
+
+
+class Partitions:
+    """Implements `pytest_k8sha.providers.base.SupportsPartitions`."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+
+    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
+        for version, tool in ((4, "iptables-restore"), (6, "ip6tables-restore")):
+            if family := [address for address in addresses if ip_address(address.ip).version == version]:
+                self._run(node, pod, f"$enter {tool} -w --noflush", stdin=rules(family).encode())
+
+    def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
+        words = [word for address in addresses for word in (address.ip, str(address.port))]
+        answered = self._run(node, pod, _CONNECT, *words).splitlines()
+        return [address for address in addresses if f"{address.ip} {address.port}" in answered]
+
+    def rejoin(self, node: str, pod: str) -> None:
+        self._run(node, pod, f"{_REMOVE}\nremove $enter", missing_ok=True)
+
+    def rejoin_all(self, node: str) -> None:
+        """Removes the rules from the node and from all of its pods."""
+        script = f'{_REMOVE}\nremove && for net in /run/netns/*; do remove nsenter "--net=$net"; done'
+        self._run(node, "", script)
+
+    def _run(
+        self, node: str, pod: str, script: str, *words: str, stdin: bytes | None = None, missing_ok: bool = False
+    ) -> str:
+        done = self._engine.execute(node, "bash", "-c", _ENTER + script, "k8sha", pod, *words, stdin=stdin, check=False)
+        if done.code == _NO_POD and not missing_ok:
+            raise EnvironmentFailure(f"no pod with the UID {pod} runs on {node}")
+        if done.code not in {0, _NO_POD}:
+            raise EnvironmentFailure(f"the packet filter on {node} cannot be used: {done.stderr.strip()[-300:]}")
+        return done.stdout
+
+
+def rules(addresses: Sequence[Address]) -> str:
+    """Returns the input of iptables-restore. The table ``raw`` comes before connection tracking and address
+    translation, so established connections are cut too."""
+    lines = ["*raw", f":{CHAIN} - [0:0]", f"-I PREROUTING -j {CHAIN}", f"-I OUTPUT -j {CHAIN}"]
+    for address in addresses:
+        for side in "sd":
+            port = f" -p tcp --{side}port {address.port:d}" if address.only_port else ""
+            lines.append(f"-A {CHAIN} -{side} {ip_address(address.ip)}{port} -j DROP")
+    return "\n".join([*lines, "COMMIT", ""])

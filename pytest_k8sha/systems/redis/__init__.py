@@ -1,0 +1,5 @@
+"""Support for Redis."""
+
+from pytest_k8sha.extension import System
+
+SYSTEM = System("Redis", __name__)
