@@ -552,10 +552,14 @@ NAMES = {
         "UNHURRIED": "STATEMENT_TIMEOUT",
     },
     "systems.postgres.psql": {
-        "ABSENT": "COMMAND_NOT_FOUND",
-        "AGAIN": "RECONNECT_DELAY",
-        "PATIENCE": "INACTIVITY_TIMEOUT",
-        "START": "CONNECT_TIMEOUT",
+        "ABSENT": "databases.client_session:COMMAND_NOT_FOUND",
+        "AGAIN": "databases.client_session:RECONNECT_DELAY",
+        "COMMAND_NOT_FOUND": "databases.client_session:COMMAND_NOT_FOUND",
+        "CONNECT_TIMEOUT": "databases.client_session:CONNECT_TIMEOUT",
+        "INACTIVITY_TIMEOUT": "databases.client_session:INACTIVITY_TIMEOUT",
+        "PATIENCE": "databases.client_session:INACTIVITY_TIMEOUT",
+        "RECONNECT_DELAY": "databases.client_session:RECONNECT_DELAY",
+        "START": "databases.client_session:CONNECT_TIMEOUT",
     },
     "systems.postgres.scratch": {
         "LARGEST": "backup.databases.dump_files:LARGEST",

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from itertools import product
 from math import inf
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, Self, cast
+from typing import Any, cast
 
 import pytest
 
+from pytest_k8sha.databases import client_session
 from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites, MemberWrites
 from pytest_k8sha.errors import Inconclusive, TransportError
 from pytest_k8sha.probes.interval import Interval
@@ -80,7 +82,7 @@ def test_a_conversation_may_take_long_to_begin(monkeypatch: pytest.MonkeyPatch) 
 
         def close(self) -> None: ...
 
-    monkeypatch.setattr(psql, "ExecSession", Slow)
+    monkeypatch.setattr(client_session, "ExecSession", Slow)
     with psql.Psql(cast(Any, None), "orders-0", "shop") as sql:
         assert sql("SELECT 1") == [("1",)]
         with pytest.raises(Inconclusive, match="no answer"):
@@ -94,38 +96,40 @@ def test_only_an_error_of_the_server_is_a_refusal(
     """After an error of psql itself, which has no SQLSTATE, the statement may have been committed."""
     answers = iter([(b"1\n", b"00000 "), (b"", end)])
     session = SimpleNamespace(ask=lambda *_: next(answers), close=lambda: None)
-    monkeypatch.setattr(psql, "ExecSession", lambda *_, **__: session)
+    monkeypatch.setattr(client_session, "ExecSession", lambda *_, **__: session)
     with psql.Psql(cast(Any, None), "orders-0", "shop") as sql, pytest.raises(error):
         sql("INSERT INTO t VALUES (1)")
 
 
 class Member:
-    """A server that refuses ``refusals`` statements while it starts, and then answers each with ``row``."""
+    """A server that refuses ``refusals`` statements while it starts. Then it reports its role, and has one record."""
 
-    def __init__(self, refusals: int, row: tuple[str, ...]) -> None:
-        self._refusals, self._row = refusals, row
+    def __init__(self, refusals: int, *, primary: bool) -> None:
+        self._refusals, self._primary = refusals, primary
 
-    def __enter__(self) -> Self:
-        return self
+    def close(self) -> None: ...
 
-    def __exit__(self, *_: object) -> None: ...
-
-    def __call__(self, _statement: str) -> list[tuple[str, ...]]:
+    def __call__(self, statement: str) -> list[tuple[str, ...]]:
         self._refusals -= 1
         if self._refusals >= 0:
             raise SqlRefused("the database system is starting up")
-        return [self._row]
+        if "pg_is_in_recovery" in statement:
+            return [("f" if self._primary else "t", "7000")]
+        return [("0", "azhzaGE=")] if statement.startswith("SELECT") else [("00000001",)]
 
 
 @pytest.mark.usefixtures("leaps")
-@pytest.mark.parametrize(("refusals", "told"), [(3, ""), (10**6, "the database system is starting up")])
+@pytest.mark.parametrize(
+    ("refusals", "told"), [(8, ""), (10**6, "its pod is not ready: the database system is starting up")]
+)
 def test_a_replica_has_its_time_to_start(refusals: int, told: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """It follows when it has a write in time, whatever it said before; one that never answers does not."""
-    system = Postgres(cast(Any, None), FAMILIES[0], "shop", "orders", "postgres")
-    monkeypatch.setattr(system, "leader", lambda: "orders-0")
-    members = {"orders-0": Member(0, ("0/3000060",)), "orders-1": Member(refusals, ("t", "0/3000060"))}
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(find=lambda *_: None))
+    system = Postgres(cluster, FAMILIES[0], "shop", "orders", "postgres")
+    members = {"orders-0": Member(0, primary=True), "orders-1": Member(refusals, primary=False)}
+    monkeypatch.setattr(system, "_tables", lambda _: nullcontext("orders-0"))
     monkeypatch.setattr(system, "members", lambda: [*members])
-    monkeypatch.setattr(system, "sql", members.get)
+    monkeypatch.setattr(system, "sql", lambda member, **_: members[member])
     assert system.verify(10.0) == {"orders-1": told}
     assert system.lagging(10.0) == ({"orders-1": told} if told else {})
 
@@ -144,7 +148,7 @@ def test_each_group_of_a_citus_cluster_is_a_system(monkeypatch: pytest.MonkeyPat
         return [pod for pod in pods if selector.items() <= pod["metadata"]["labels"].items()]
 
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=listed))
-    monkeypatch.setattr(Postgres, "sql", lambda _, member: Member(0, ("f" if member.endswith("-0") else "t",)))
+    monkeypatch.setattr(Postgres, "sql", lambda _, member, **__: Member(0, primary=member.endswith("-0")))
     systems = PostgresPlug().find(cluster)
     assert [str(system) for system in systems] == [f"PostgreSQL db/demo, citus-group {group}" for group in "01"]
     assert [system.leader() for system in systems] == ["demo-0-0", "demo-1-0"]

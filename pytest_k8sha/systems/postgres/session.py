@@ -1,0 +1,119 @@
+"""What the database checks ask a PostgreSQL server."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.databases.engine import Replication, Status
+from pytest_k8sha.probes.stores import SqlRefused, SqlStore
+from pytest_k8sha.systems.postgres.psql import Psql
+
+if TYPE_CHECKING:
+    from pytest_k8sha.databases.engine import Server
+    from pytest_k8sha.probes.writes import Record
+
+TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
+"""The current timeline, as eight hexadecimal digits. Each promotion starts a higher one, and a server writes to only
+one."""
+
+_REPLICATION = """
+SELECT current_setting('synchronous_commit'), current_setting('synchronous_standby_names'),
+(SELECT count(*) FROM pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
+"""
+"""``sync_state`` is NULL for a user who may not monitor the server."""
+
+_PATRONI = """
+SELECT coalesce(config ->> 'ttl', '30'), config ->> 'synchronous_mode', config ->> 'pause'
+FROM (SELECT pg_read_file('patroni.dynamic.json', 0, 1000000, true)::json AS config) file WHERE config IS NOT NULL
+"""
+"""Patroni keeps a copy of the cluster's configuration in the data directory. Only these keys leave the server."""
+
+_RECEIVER = """
+SELECT pg_is_wal_replay_paused(), (SELECT status FROM pg_stat_wal_receiver),
+(SELECT count(*) FROM pg_stat_wal_receiver), pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
+current_setting('recovery_min_apply_delay', true)
+"""
+
+_WAITS_FOR_REPLICA = frozenset({"on", "remote_write", "remote_apply"})
+
+
+class PostgresSession:
+    """Implements `pytest_k8sha.databases.engine.Session`. The tables are in the database ``postgres``."""
+
+    def __init__(self, sql: Psql) -> None:
+        self._sql = sql
+
+    @classmethod
+    def connect(cls, server: Server, timeout: float) -> PostgresSession:
+        client, login = server.cluster.client, server.login
+        return cls(Psql(client, server.pod, server.namespace, container=server.container, timeout=timeout, login=login))
+
+    def status(self) -> Status:
+        [(in_recovery, identifier)] = self._sql(
+            "SELECT pg_is_in_recovery(), system_identifier FROM pg_control_system()"
+        )
+        return Status(primary=in_recovery == "f", identifiers=frozenset({identifier}))
+
+    def replication(self) -> Replication:
+        [(commit, names, standbys)] = self._sql(_REPLICATION)
+        waits = commit in _WAITS_FOR_REPLICA and bool(names)
+        setting = f"synchronous_commit = {commit}, synchronous_standby_names = '{names}'"
+        if waits and not int(standbys):
+            setting += ", and no synchronous standby is connected"
+        replication = Replication(
+            "synchronous replication" if waits else "asynchronous replication",
+            setting,
+            synchronous=waits and int(standbys) > 0,
+            loss_remedy="set synchronous_commit to on" if names and not waits else "",
+        )
+        with suppress(SqlRefused):  # only a superuser may read the file
+            for ttl, synchronous_mode, pause in self._sql(_PATRONI):
+                return _with_patroni(replication, ttl, synchronous_mode or "false", is_paused=pause == "true")
+        return replication
+
+    def create(self, table: str) -> None:
+        self._commit_locally(f"CREATE TABLE IF NOT EXISTS {table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)")
+
+    def drop(self, table: str) -> None:
+        self._commit_locally(f"DROP TABLE IF EXISTS {table}")
+
+    def _commit_locally(self, statement: str) -> None:
+        """The commit is flushed and sent to the replicas at once, whatever the server's setting, and awaits none."""
+        self._sql(f"DO $$BEGIN SET LOCAL synchronous_commit TO local; {statement}; END$$")
+
+    def write(self, table: str, seq: int, payload: bytes) -> str:
+        values = f"({seq:d}, '{b64encode(payload).decode()}')"
+        [(timeline,)] = self._sql(f"INSERT INTO {table} (seq, payload) VALUES {values} RETURNING {TIMELINE}")  # noqa: S608 - a generated name, a number and base64
+        return str(timeline)
+
+    def read(self, table: str) -> list[Record]:
+        return SqlStore(self._sql, table).read()
+
+    def replication_problem(self) -> str:
+        if self.status().primary:
+            return "it is a primary"
+        [(paused, status, receivers, replayed, received, delay)] = self._sql(_RECEIVER)
+        if paused == "t":
+            return f"replay is paused at {replayed}; run SELECT pg_wal_replay_resume() on it"
+        if not int(receivers) or status not in {"streaming", ""}:
+            return (
+                f"it is not streaming from the primary, and has replayed up to {replayed}; its log says why, such as a "
+                "wrong primary_conninfo, or WAL that the primary has removed"
+            )
+        delayed = f" (recovery_min_apply_delay = {delay})" if delay not in {"", "0"} else ""
+        return f"it has replayed up to {replayed}, and received up to {received}{delayed}"
+
+    def close(self) -> None:
+        self._sql.close()
+
+
+def _with_patroni(replication: Replication, ttl: str, synchronous_mode: str, *, is_paused: bool) -> Replication:
+    """Patroni replaces a primary whose lock has expired after ``ttl`` seconds, unless it is paused."""
+    setting = f"{replication.setting}; Patroni: synchronous_mode = {synchronous_mode}, ttl = {ttl}"
+    if is_paused:
+        remedy = "end Patroni's maintenance mode with `patronictl resume`"
+        return replace(replication, setting=f"{setting}, pause = true", failover=False, outage_remedy=remedy)
+    return replace(replication, setting=setting, failover=True, detection=float(ttl) if ttl.isdigit() else None)
