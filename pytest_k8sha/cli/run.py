@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import tempfile
 from dataclasses import dataclass, field
@@ -219,6 +220,10 @@ def run(
     sys.exit(final_code)
 
 
+_GROUP = re.compile("[A-Z]{3}-[A-Z]{3}")
+"""All checks whose id starts like this, such as ``AVL-DBS``."""
+
+
 def select(
     arguments: Iterable[str], *, suites: Iterable[str] = (), checks: Iterable[str] = (), skip: Iterable[str] = ()
 ) -> Selection:
@@ -241,7 +246,7 @@ def select(
     for argument in arguments:
         if argument in suite_paths:
             selection.paths.append(str(suite_paths[argument]))
-        elif ID_PATTERN.fullmatch(argument):
+        elif ID_PATTERN.fullmatch(argument) or _GROUP.fullmatch(argument):
             ids.append(argument)
         elif Path(argument.partition("::")[0]).exists():
             selection.paths.append(argument)
@@ -262,11 +267,13 @@ def select(
 
 
 def _nodes(ids: Iterable[str], paths: Iterable[str]) -> list[str]:
-    """Returns the node ids of the checks. Raises `UsageError` for an id that is in none of the paths."""
+    """Returns the node ids of the checks and groups. Raises `UsageError` for an id that is in none of the paths."""
     from pytest_k8sha.checks.catalogue import Catalogue
     from pytest_k8sha.errors import UsageError
 
     nodes = Catalogue.of(Path(path.partition("::")[0]) for path in paths).nodes
+    groups = {check: [name for name in nodes if name.rpartition("-")[0] == check] for check in ids}
+    ids = [name for check, group in groups.items() for name in group or [check]]
     for check in ids:
         if check not in nodes:
             raise UsageError("unknown check", value=check, allowed=nodes, remedy="`k8sha catalog` lists them")

@@ -13,7 +13,7 @@ from pytest_k8sha.errors import UsageError
 
 if TYPE_CHECKING:
     from collections import Counter
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
     from contextlib import AbstractContextManager
     from pathlib import Path
 
@@ -21,6 +21,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.resources import Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+DATABASE_CHECKS = tuple(f"AVL-DBS-{number:03}" for number in (1, 6, 7, 5, 2, 3, 8, 9, 10, 11))
+"""The checks of `ResilienceVerbs.check_databases`. Those without a fault come first."""
+
+_NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
+"""A database may have no read-only member, and no Service for only writes or only reads."""
 
 
 class Users(Protocol):
@@ -84,7 +90,7 @@ class RunningTest(Protocol):
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]: ...
     def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
-    def check(self, ids: tuple[str, ...], namespace: str) -> None: ...
+    def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None: ...
 
 
 class ResilienceVerbs(Verbs):
@@ -166,6 +172,16 @@ class ResilienceVerbs(Verbs):
         """``cluster.check("AVL-PDB-001")`` - runs checks of the suites. Workload checks evaluate the namespaces of this
         test. Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*."""
         self._test().check((check_id, *further_ids), namespace)
+
+    def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
+        """``cluster.check_databases("shop")`` - runs every database trial on the databases of a namespace, by default
+        those of this test. ``without`` names the checks to leave out. Raises the errors of `check`."""
+        if unknown := sorted(set(without) - set(DATABASE_CHECKS)):
+            raise UsageError("`without` names no database check", value=", ".join(unknown), allowed=DATABASE_CHECKS)
+        ids = tuple(check_id for check_id in DATABASE_CHECKS if check_id not in without)
+        if not ids:
+            raise UsageError("`without` leaves no check to run", value=", ".join(without))
+        self._test().check(ids, namespace, _NOT_FOR_EVERY_DATABASE)
 
     def _ready(self, reference: Reference, namespace: str) -> Object:
         return self.wait(self.get(reference, namespace))  # a misspelt name is reported at once

@@ -25,7 +25,7 @@ from pytest_k8sha.plugin.verdicts import demand_of_cluster, unfit_for
 from pytest_k8sha.settings import bundled
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     import pytest
 
@@ -105,9 +105,15 @@ def _fixture_names(function: Callable[..., Any]) -> list[str]:
 
 
 def run(
-    checks: Sequence[Check], session: Session, cluster: Cluster, namespaces: list[str], request: pytest.FixtureRequest
+    checks: Sequence[Check],
+    session: Session,
+    cluster: Cluster,
+    namespaces: list[str],
+    request: pytest.FixtureRequest,
+    optional: Collection[str] = (),
 ) -> None:
-    """Runs all checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass."""
+    """Runs all checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass. An ``optional``
+    check may skip all of its subjects; the test's report then lists it."""
 
     def scratch_namespace() -> Iterator[str]:
         yield from fresh_namespace(session, cluster, None)
@@ -127,7 +133,13 @@ def run(
                 error = caught
         verdict, reason = judge.conclude(error)
         verdicts.add(verdict)
-        judge_of(request.node).timelines.extend(judge.timelines)
+        of_test = judge_of(request.node)
+        of_test.timelines.extend(judge.timelines)
+        if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
+            judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
+            verdict = Verdict.PASSED
+        for name, rows in judge.tables.items():
+            of_test.table(name, [*of_test.tables.get(name, []), *rows])
         if verdict is not Verdict.PASSED:
             result = {"check": spec.id, "cluster": cluster.name, "verdict": verdict, "reason": reason, "controls": []}
             findings = {"findings": [finding.as_dict() for finding in judge.findings], "subjects": judge.count()}

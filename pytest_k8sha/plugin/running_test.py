@@ -11,7 +11,7 @@ from pytest_k8sha.model import Impact
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Collection, Iterator
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.fleet.cluster import Cluster
@@ -97,7 +97,7 @@ class ClusterInTest:
         except NotEvaluated as error:  # pytest would skip the test, and CI would stay green
             raise Inconclusive(f"`{verb}` injected no fault: {error}") from None
 
-    def check(self, ids: tuple[str, ...], namespace: str) -> None:
+    def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None:
         from pytest_k8sha.plugin import inline_checks
 
         checks = [inline_checks.find(check_id) for check_id in ids]
@@ -111,7 +111,7 @@ class ClusterInTest:
                 value=foreign[0],
                 remedy="pass namespace=… if that is intended",
             )
-        inline_checks.run(checks, self.session, self.cluster, namespaces, self._request)
+        inline_checks.run(checks, self.session, self.cluster, namespaces, self._request, optional)
 
     def _permit(self, action: str, impact: Impact) -> None:
         cluster = self.cluster

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 Discover = Callable[["Cart"], operators.Database]
 
-NO_PODS: Any = SimpleNamespace(name="east", resource=lambda *_: SimpleNamespace(list=lambda **_: []))
+NO_PODS: Any = SimpleNamespace(name="east", resource=lambda *_: SimpleNamespace(list=lambda *_, **__: []))
 
 
 @dataclass
@@ -194,12 +194,16 @@ def test_postgres_is_registered_with_every_family() -> None:
         {"application": "patroni", "cluster-name": "c"},
     ]
     pods: list[Any] = [
-        {"metadata": {"namespace": "shop", "labels": one}, "spec": {"containers": [{"name": "db"}]}} for one in labels
+        {
+            "metadata": {"namespace": "shop", "name": str(number), "labels": one},
+            "spec": {"containers": [{"name": "db"}]},
+        }
+        for number, one in enumerate(labels)
     ]
 
-    def list_pods(labels: str) -> list[Any]:
-        key, value = labels.split("=")
-        return [pod for pod in pods if pod["metadata"]["labels"].get(key) == value]
+    def list_pods(_namespace: str = "", labels: str = "") -> list[Any]:
+        required = dict(pair.split("=") for pair in labels.split(",") if pair)
+        return [pod for pod in pods if required.items() <= pod["metadata"]["labels"].items()]
 
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=list_pods))
     databases = operators.discover(cluster, ["shop"])

@@ -39,6 +39,7 @@ def targets(path: Path) -> list[tuple[str, int]]:
         (("stop_heartbeat", "n"), ("resume_heartbeat", "n"), ("heartbeat of n", 0)),
         (("stop_kubelet", "n"), ("start_kubelet", "n"), ("kubelet of n", 0)),
         (("freeze_container", "n", "c"), ("thaw_container", "n", "c"), ("container c on n", 0)),
+        (("partition", "n", "uid", []), ("rejoin", "n", "uid"), ("network of n uid", 0)),
         (("stop", "etcd", 1), ("start", "etcd", 1), ("etcd", 1)),
         (("kill", "etcd"), ("start", "etcd"), ("etcd", 0)),
         (("freeze", "etcd", 2), ("thaw", "etcd", 2), ("etcd", 2)),

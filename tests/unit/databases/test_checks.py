@@ -1,0 +1,110 @@
+"""The checks of replicas and Services, and the report of a database without failover."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.databases import faults, pod_database
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.probes.traffic_thresholds import DEFAULTS
+from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
+from tests.unit.databases.fakes import World, primary, replica
+
+
+@pytest.fixture
+def world(monkeypatch):
+    monkeypatch.setattr(pod_database, "TABLE_TIMEOUT", 0.1)
+    monkeypatch.setattr(database_replication, "MAX_REPLICATION_LAG", 0.1)
+    world = World(monkeypatch)
+    world.pod("orders-0", primary(), labels={"role": "primary"})
+    world.pod("orders-1", replica())
+    return world
+
+
+def run(check, world):
+    judge = Judge()
+    check(world.discover(), judge)
+    assert not any(member.tables for member in world.servers.values() if member)
+    return judge.conclude()[0], [finding.code for finding in judge.findings if finding.code]
+
+
+def test_a_replica_must_receive_a_new_write(world):
+    assert run(database_replication.check_replication, world) == (Verdict.PASSED, [])
+    world.servers["orders-1"].replicates = False
+    assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["replication-lag"])
+
+
+def test_a_ready_replica_that_cannot_be_asked_is_inconclusive(world):
+    world.servers["orders-1"].status = None
+    assert run(database_replication.check_replication, world) == (Verdict.INCONCLUSIVE, [])
+    assert run(database_replicas.check_read_only_replicas, world) == (Verdict.INCONCLUSIVE, [])
+
+
+def test_a_replica_must_refuse_a_write(world):
+    assert run(database_replicas.check_read_only_replicas, world) == (Verdict.PASSED, [])
+    world.servers["orders-1"].accepts_writes = True
+    assert run(database_replicas.check_read_only_replicas, world) == (Verdict.FAILED, ["replica-writable"])
+
+
+def test_a_missing_table_is_not_a_refusal(world):
+    world.servers["orders-1"].replicates = False
+    assert run(database_replicas.check_read_only_replicas, world) == (Verdict.INCONCLUSIVE, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "selector", "endpoints", "verdict"),
+    [
+        ("orders", {"role": "primary"}, [1], Verdict.PASSED),
+        ("orders", {"role": "primary"}, [2], Verdict.FAILED),
+        ("orders-rw", {}, [1, 2], Verdict.FAILED),
+        ("orders-read", {}, [1, 2], Verdict.PASSED),
+        ("orders-read", {"role": "replica"}, [2], Verdict.PASSED),
+        ("orders-read", {"role": "replica"}, [1, 2], Verdict.FAILED),
+        ("orders-read", {"role": "replica"}, [], Verdict.FAILED),
+        ("orders", {}, [1, 2], Verdict.NOT_EVALUATED),
+        ("cart-rw", {"app": "cart"}, [], Verdict.NOT_EVALUATED),
+    ],
+)
+def test_services_must_lead_to_the_members_with_their_role(world, name, selector, endpoints, verdict):
+    world.add("Service", name, spec={"selector": {"app": "orders", **selector}, "ports": [{"port": 7000}]})
+    ready = [{"addresses": [f"10.244.0.{number}"]} for number in endpoints]
+    not_ready = {"addresses": ["10.244.0.9"], "conditions": {"ready": False}}
+    labels = {"labels": {"kubernetes.io/service-name": name}}
+    world.add("EndpointSlice", name, metadata=labels, endpoints=[*ready, not_ready])
+    assert run(database_replicas.check_services, world)[0] is verdict
+
+
+def test_a_database_without_failover_fails_before_any_write_or_fault(world, tmp_path):
+    judge = Judge()
+    database_leader_loss.lose(
+        world.cluster, judge, world.discover(), DEFAULTS["leader"], tmp_path, action=faults.FREEZE
+    )
+    assert [finding.code for finding in judge.findings] == ["no-failover"]
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("manager", ["pod", "script", "operator", "process"])
+def test_anything_that_may_promote_a_replica_leaves_the_answer_to_the_trial(world, manager):
+    match manager:
+        case "pod":
+            world.pod("watcher-0", image="promoter:1", processes=["watch"])
+        case "script":
+            world.add("ConfigMap", "scripts", data={"run.sh": "exec promoter"})
+        case "operator":
+            owner = {"apiVersion": "example.com/v1", "kind": "ToyCluster", "name": "orders"}
+            world.add("StatefulSet", "orders", metadata={"ownerReferences": [owner]})
+        case "process":
+            world.processes["orders-0"] |= {"promoter"}
+    assert world.discover()[0].replication().failover is None
+
+
+def test_no_trial_writes_to_a_replica_that_would_accept_it(world, tmp_path):
+    world.replication = replace(world.replication, failover=True)
+    world.servers["orders-1"] = replica(writable_replica="read_only is OFF")
+    judge = Judge()
+    database_leader_loss.lose(world.cluster, judge, world.discover(), DEFAULTS["leader"], tmp_path, action=faults.KILL)
+    assert judge.conclude()[0] is Verdict.INCONCLUSIVE
+    assert list(tmp_path.iterdir()) == []

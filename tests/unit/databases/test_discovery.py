@@ -1,0 +1,108 @@
+"""Databases are found by their processes, and grouped by their controller and by what the servers report."""
+
+from __future__ import annotations
+
+import pytest
+from pydantic import ValidationError
+
+from pytest_k8sha import _process
+from pytest_k8sha.databases.engine import Login
+from pytest_k8sha.databases.named import NamedDatabase
+from pytest_k8sha.errors import Inconclusive
+from tests.unit.databases.fakes import Member, World, primary, replica
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return World(monkeypatch)
+
+
+def members(databases):
+    return {str(database): database.members() for database in databases}
+
+
+def named(**fields):
+    return NamedDatabase.model_construct(engine="Toy", namespace="shop", name="orders", **fields)
+
+
+def test_two_stateful_sets_that_replicate_are_one_database(world):
+    world.pod("orders-primary-0", primary("a"))
+    world.pod("orders-read-0", replica("a"))
+    world.pod("cart-0", primary("b"))
+    assert members(world.discover()) == {
+        "Toy shop/cart": ["cart-0"],
+        "Toy shop/orders": ["orders-primary-0", "orders-read-0"],
+    }
+
+
+def test_independent_servers_of_one_stateful_set_are_one_database_with_two_primaries(world):
+    world.pod("orders-0", primary("a"))
+    world.pod("orders-1", primary("b"))
+    [database] = world.discover()
+    assert database.primaries() == ["orders-0", "orders-1"]
+
+
+def test_each_shard_is_a_database(world):
+    for number, member in enumerate([primary(shard="1"), primary(shard="2"), replica(shard="1")]):
+        world.pod(f"cart-{number}", member)
+    assert members(world.discover()) == {
+        "Toy shop/cart, shard 1": ["cart-0", "cart-2"],
+        "Toy shop/cart, shard 2": ["cart-1"],
+    }
+
+
+def test_primaries_that_agree_on_each_write_count_as_one(world):
+    for number, component in enumerate("aab"):
+        world.pod(f"orders-{number}", primary(component=component))
+    assert world.discover()[0].primaries() == ["orders-0", "orders-2"]
+
+
+def test_clients_jobs_and_voters_are_not_members(world):
+    world.pod("orders-0", primary("a"))
+    world.pod("exporter-0", image="toy-exporter:1", processes=["exporter"])
+    world.pod("backup-0", primary("a"), owner="Job")
+    world.pod("arbiter-0", replica("a", holds_data=False))
+    [database] = world.discover()
+    assert (database.members(), database.managers()) == (["orders-0"], ["arbiter-0"])
+
+
+@pytest.mark.parametrize("processes", [["toyd"], []], ids=["wrong password", "not running"])
+def test_a_server_that_does_not_respond_is_found_and_cannot_pass(world, processes):
+    world.pod("orders-0", Member(None), processes=processes)
+    [database] = world.discover()
+    with pytest.raises(Inconclusive, match="wrong password"):
+        database.primaries()
+
+
+def test_the_plan_names_a_database_that_discovery_misses(world):
+    world.pod("store-0", primary(), image="internal/store:1")
+    assert world.discover() == []
+    [database] = world.discover(named(selector={"app": "store"}, user="admin", password_env="SECRET", rpo=5.0))
+    assert (str(database), database.members(), database.rpo) == ("Toy shop/orders", ["store-0"], 5.0)
+    assert world.logins[-1] == Login("admin", "SECRET")
+
+
+def test_a_named_database_is_not_found_twice(world):
+    world.pod("store-0", primary())
+    assert members(world.discover(named(selector={"app": "store"}))) == {"Toy shop/orders": ["store-0"]}
+
+
+def test_a_named_database_without_pods_is_still_reported(world):
+    assert members(world.discover(named(selector={"app": "misspelt"}))) == {"Toy shop/orders": []}
+
+
+@pytest.mark.parametrize("field", [{"engine": "Oracle"}, {"password_env": "A; reboot"}, {"selector": {}}])
+def test_an_invalid_entry_is_refused(field, world, monkeypatch):
+    monkeypatch.setattr("pytest_k8sha.databases.named.DATABASE_ENGINES", [world.engine])
+    valid = {"engine": "toy", "namespace": "shop", "name": "orders", "selector": {"app": "orders"}}
+    assert NamedDatabase(**valid).engine == "Toy"
+    with pytest.raises(ValidationError):
+        NamedDatabase(**valid | field)
+
+
+def test_the_login_script_reads_variables_and_files_as_text(tmp_path):
+    (tmp_path / "password").write_text("from a file $(false)\n")
+    environment = {"PATH": "/usr/bin:/bin", "B_FILE": str(tmp_path / "password"), "OWN": "it's `mine`"}
+    script = 'printf "%s|" "$login_user" "$login_password" "$(first_of A B OWN)" "$1"'
+    printed = _process.run(Login("a; b", "OWN").shell(script, "x y"), env=environment, timeout=10).stdout
+    assert printed == "a; b|it's `mine`|from a file $(false)|x y|"

@@ -1,0 +1,50 @@
+"""Two primaries at once are found from acknowledgements alone, and an ordinary failover is not mistaken for that."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites, MemberWrites
+from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.probes.writes import Attempt, Outcome
+
+OUTCOMES = {"+": Outcome.OK, "-": Outcome.FAIL, "?": Outcome.INFO}
+
+
+def writes(a, b, terms=("", "")):
+    """Each character is the write of one second: acknowledged (+), refused (-) or without a result (?)."""
+
+    def member(name, history, term):
+        attempts = {n: Attempt(n, "", "", n, OUTCOMES[sign], n + 0.5) for n, sign in enumerate(history)}
+        return MemberWrites(name, name, SimpleNamespace(term=lambda _: term), SimpleNamespace(attempts=attempts))
+
+    return ConcurrentWrites(None, Path(), leader="a", members=[member("a", a, terms[0]), member("b", b, terms[1])])
+
+
+@pytest.mark.parametrize(
+    ("a", "b"),
+    [("++??----", "----++++"), ("++-----++", "---+++---"), ("++??++", "------")],
+    ids=["failover", "failover and back", "restart"],
+)
+def test_one_primary_at_a_time_is_no_overlap(a, b):
+    assert writes(a, b).overlap() is None
+
+
+@pytest.mark.parametrize("terms", [("", ""), ("1", "2")])
+def test_the_overlap_lasts_until_the_last_write_of_the_old_primary(terms):
+    overlap = writes("++++++--", "--++++++", terms).overlap()
+    assert (overlap.old, overlap.new, overlap.duration) == ("a", "b", Interval(2.5, 3.5))
+
+
+@pytest.mark.parametrize("a", ["++????+-", "++----+-"], ids=["frozen", "restarted"])
+def test_an_old_primary_that_comes_back_and_accepts_a_write_overlaps(a):
+    assert writes(a, "---+++++").overlap() is not None
+
+
+def test_primaries_overlap_only_if_both_sides_of_a_partition_write():
+    partition = Interval(1.9, 7.0)
+    assert writes("++?????+", "++??++++").overlap_of_sides(partition) is None
+    assert writes("++??++++", "++??++++").overlap_of_sides(partition).duration == Interval(1.5, 2.5)
