@@ -174,22 +174,32 @@ def _databases(
     voters = [server for server in servers if server.status and not server.status.holds_data]
     voter_groups = {group_of(server.pod) for server in voters}
     members = [s for s in servers if (s.status.holds_data if s.status else group_of(s.pod) not in voter_groups)]
+    shards = [(server, server.status) for server in members if server.status and server.status.shard]
+    sharded_groups = {group_of(server.pod) for server, _ in shards}
     databases = []
     for group in _groups(members, together=entry is not None):
         shard = next((server.status.shard for server in group if server.status), "")
+        identifiers = {key for server in group if server.status for key in server.status.identifiers}
+        other_shards = [
+            s for s, status in shards if shard and status.shard != shard and status.identifiers & identifiers
+        ]
+        # A server that does not respond has no known shard. The other pods of its controller are not its members.
+        is_partial = bool(shard or entry) or any(group_of(server.pod) in sharded_groups for server in group)
         database = (engine.database_class or PodDatabase)(
             cluster,
             engine,
             _key(group[0].pod)[0],
             entry.name if entry else _name(group),
             {group_of(server.pod): server.container for server in group},
-            only=frozenset(server.name for server in group if shard or entry),
+            only=frozenset(server.name for server in group if is_partial),
             shard=shard,
             login=_login(entry),
-            voters=frozenset(server.name for server in voters),
+            voters=frozenset(server.name for server in (*voters, *other_shards)),
             processes=frozenset(name for server in group for name in server.processes),
             failover=entry.failover if entry else None,
             rpo=entry.rpo if entry else 0.0,
+            wait_for_replicas=entry.wait_for_replicas if entry else 0,
+            named=entry is not None,
         )
         databases.append(database)
     return sorted(databases, key=str)

@@ -156,6 +156,8 @@ class Engine:
     own, and nothing in its namespace matches, the database has none."""
     database_class: type[PodDatabase] | None = None
     """A subclass that adds to `PodDatabase`, for example the restore of dumps."""
+    clients_can_wait: bool = False
+    """Whether ``database_class`` implements `PodDatabase.wait_for_replicas`."""
 
 
 DATABASE_ENGINES: ExtensionPoint[Engine] = ExtensionPoint("database_engines")

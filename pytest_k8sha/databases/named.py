@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from pydantic import Field, field_validator
+from typing import Self
+
+from pydantic import Field, field_validator, model_validator
 
 from pytest_k8sha._plan_file import Part, Seconds
 from pytest_k8sha.databases.engine import DATABASE_ENGINES
@@ -24,6 +26,9 @@ class NamedDatabase(Part):
     password_file: str = Field("", description="the file in the container that holds the password")
     failover: bool | None = Field(None, description="whether something promotes a replica automatically")
     rpo: Seconds = Field(0.0, description="how many seconds of acknowledged writes a failover may lose")
+    wait_for_replicas: int = Field(
+        0, ge=0, description="for how many replicas the application waits after each write, as with the command WAIT"
+    )
 
     @field_validator("engine")
     @classmethod
@@ -32,3 +37,10 @@ class NamedDatabase(Part):
         if name.casefold() not in names:
             raise ValueError(f"{name!r} is not a supported database; allowed: {', '.join(sorted(names.values()))}")
         return names[name.casefold()]
+
+    @model_validator(mode="after")
+    def _clients_can_wait(self) -> Self:
+        names = sorted(engine.name for engine in DATABASE_ENGINES if engine.clients_can_wait)
+        if self.wait_for_replicas and self.engine not in names:
+            raise ValueError(f"wait_for_replicas does not apply to {self.engine}; allowed for: {', '.join(names)}")
+        return self

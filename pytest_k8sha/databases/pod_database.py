@@ -61,13 +61,17 @@ class PodDatabase:
     shard: str = ""
     login: Login = field(default_factory=Login)
     voters: frozenset[str] = frozenset()
-    """The pods that take part in a failover and hold no data."""
+    """The pods that take part in a failover and hold none of its data."""
     processes: frozenset[str] = frozenset()
     """The process names that discovery saw in its containers."""
     failover: bool | None = None
     """Whether a lost primary is replaced automatically, if the user has declared it."""
     rpo: float = 0.0
     """The seconds of acknowledged writes that a failover may lose."""
+    wait_for_replicas: int = 0
+    """For how many replicas the application's clients wait before they count a write as acknowledged."""
+    named: bool = False
+    """Whether the plan names it."""
 
     def __str__(self) -> str:
         name = f"{self.engine.name} {self.namespace}/{self.name}"
@@ -137,6 +141,10 @@ class PodDatabase:
     def is_synchronous(self) -> bool:
         with closing(self.session(operators.primary_of(self))) as session:
             return session.replication().synchronous
+
+    def exemption(self) -> str:
+        """Returns why it needs no replica and gets no fault, as a cache does not. Empty for a database."""
+        return ""
 
     def has_operator(self) -> bool:
         """Whether a custom resource owns its pods, directly or through their workload."""

@@ -18,6 +18,7 @@ from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.databases import operators
 from pytest_k8sha.databases.failover_verdict import TABLE
+from pytest_k8sha.databases.named import NamedDatabase
 from pytest_k8sha.databases.operators import Database
 from pytest_k8sha.errors import K8shaError
 from pytest_k8sha.fleet.cluster import Cluster
@@ -78,7 +79,13 @@ class Trials:
     judges: dict[str, Judge] = field(default_factory=dict)
 
     def databases(self, *namespaces: str) -> list[Database]:
-        return database_replication.found(self.cluster, namespaces)
+        """Returns their databases, with the entries of ``plan: {databases: [...]}`` of each set-up."""
+        named = [
+            NamedDatabase.model_validate({**entry, "namespace": setup.name})
+            for setup in self.setups
+            for entry in setup.plan.get("databases", [])
+        ]
+        return database_replication.found(self.cluster, namespaces, named=named)
 
     def findings(self, check: str, namespace: str) -> list[Finding]:
         if check not in self.judges:
@@ -114,8 +121,9 @@ class Trials:
 
 def deploy(cluster: Cluster, fixtures: Path, setup: Mutant, values: Mapping[str, str]) -> None:
     """Applies a set-up. Its file uses the namespace ``shop``, and ``${space}`` wherever else it needs the name."""
-    base = manifests.load([fixtures / f"{setup.base}.yaml"], {**values, "space": str(setup.name)})
-    cluster.apply([serving_rig.moved(one, str(setup.name)) for one in manifests.in_order(setup.changed(base))])
+    changed = setup.changed(manifests.load([fixtures / f"{setup.base}.yaml"]))
+    objects = manifests.substitute(changed, {**values, "space": str(setup.name)})
+    cluster.apply([serving_rig.moved(one, str(setup.name)) for one in manifests.in_order(objects)])
 
 
 def await_replication(cluster: Cluster, namespace: str) -> None:

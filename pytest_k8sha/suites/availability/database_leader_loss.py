@@ -224,10 +224,13 @@ def _run_batch(
 
 
 def _case(judge: Judge, database: Database, writes: ConcurrentWrites, action: str) -> Case | None:
-    """Returns None, with a finding, for a database without failover. Only a kill is still injected into that, because
-    the kubelet restarts the primary."""
+    """Returns None, with a finding, for a cache and for a database without failover. Only a kill is still injected
+    into the latter, because the kubelet restarts the primary."""
     if not isinstance(database, PodDatabase):
         return Case(database, writes, action, database.is_synchronous())
+    if exemption := database.exemption():
+        judge.skip(database, exemption)
+        return None
     replication = database.replication()
     case = Case(database, writes, action, replication.synchronous, replication=replication)
     if action == faults.KILL or (replication.failover is not False and len(database.members()) > 1):

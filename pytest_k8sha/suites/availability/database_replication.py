@@ -9,6 +9,7 @@ from pytest_k8sha._moved.databases import as_database
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.checks.catalogue import check
 from pytest_k8sha.databases import discovery, operators
+from pytest_k8sha.databases.pod_database import PodDatabase
 from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
 
 if TYPE_CHECKING:
@@ -63,6 +64,9 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
     """Checks that each database has one leader and a replica, and that each write reaches every replica in time."""
     for database in map(as_database, systems):
         try:
+            if isinstance(database, PodDatabase) and (reason := database.exemption()):
+                judge.skip(database, reason)
+                continue
             split_brain = _split_brain(database)
             problems = {} if split_brain else database.lagging(MAX_REPLICATION_LAG)
             replicas = 0 if split_brain else len(database.members()) - 1

@@ -106,3 +106,22 @@ def test_the_login_script_reads_variables_and_files_as_text(tmp_path):
     script = 'printf "%s|" "$login_user" "$login_password" "$(first_of A B OWN)" "$1"'
     printed = _process.run(Login("a; b", "OWN").shell(script, "x y"), env=environment, timeout=10).stdout
     assert printed == "a; b|it's `mine`|from a file $(false)|x y|"
+
+
+def test_the_other_shards_of_a_cluster_take_part_in_a_failover(world):
+    world.pod("cart-0", primary("cart", shard="1"))
+    world.pod("cart-1", primary("cart", shard="2"))
+    world.pod("stock-0", primary("stock", shard="3"))
+    assert [database.managers() for database in world.discover()] == [["cart-1"], ["cart-0"], []]
+
+
+def test_a_shard_member_that_does_not_respond_does_not_join_the_shards(world):
+    for number, member in enumerate([primary(shard="1"), primary(shard="2"), Member(None)]):
+        world.pod(f"cart-{number}", member)
+    assert members(world.discover())["Toy shop/cart"] == ["cart-2"]
+
+
+def test_waiting_for_replicas_is_refused_for_a_product_that_would_ignore_it(world, monkeypatch):
+    monkeypatch.setattr("pytest_k8sha.databases.named.DATABASE_ENGINES", [world.engine])
+    with pytest.raises(ValidationError, match="wait_for_replicas does not apply to Toy"):
+        NamedDatabase(engine="toy", namespace="shop", name="a", selector={"app": "a"}, wait_for_replicas=1)
