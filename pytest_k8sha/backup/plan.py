@@ -27,6 +27,8 @@ BUMP = 1_000_000_000
 """The number of revisions that a restore skips. At 1,500 changes per second, a cluster takes a week to use them
 (https://etcd.io/docs/v3.6/op-guide/recovery/#restoring-with-revision-bump)."""
 
+_SIZE = "[1-9][0-9]*[MGT]i?"
+
 
 class Objectives(Part):
     """The recovery objectives, in seconds or as a duration such as ``15m``. An explicit RPO is the default ``max_age``
@@ -124,12 +126,18 @@ class ObjectStorePlan(Part):
 
 
 class ApplicationPlan(Part):
-    """An application that backs itself up: a CronJob dumps its database into a claim."""
+    """An application that backs itself up: a CronJob dumps its database into a claim or a bucket."""
 
     namespace: str = Field(description="the namespace of its CronJob, claim and database")
     cronjob: str = Field(description="the CronJob that creates the backup")
-    max_age: Seconds = Field(default=26 * 3600.0, description="the maximum time since its last successful run")
-    claim: str = Field(default="", description="the claim that it writes dumps to; empty: no trial restore")
+    max_age: Seconds = Field(default=26 * 3600.0, description="the maximum age of its last successful run and dump")
+    claim: str = Field(default="", description="the claim that it writes dumps to")
+    bucket: str = Field(
+        default="", description="the S3 bucket that it uploads dumps to (needs the extra `s3`); preferred to `claim`"
+    )
+    endpoint: str = Field(default="", description="the URL of the bucket's service; empty: AWS")
+    region: str = Field(default="", description="the bucket's region; empty: the default of boto3")
+    prefix: str = Field(default="", description="the start of the keys or paths of its dumps, such as nightly/")
     claim_only: bool = Field(
         default=False,
         description="the job writes only to that claim, so it can be rerun with an empty one; "
@@ -138,10 +146,33 @@ class ApplicationPlan(Part):
     file: str = Field(default="*", description="a file name pattern for dumps, if the job also writes other files")
     system: str = Field(default="", description="the name of the database cluster, if the namespace has several")
     database: str = Field(default="postgres", description="the database that is dumped")
+    all_databases: bool = Field(
+        default=False, description="the dump holds all databases of the server; true by default if `database` is unset"
+    )
     excluded: list[str] = Field(
         default_factory=list, description="tables that are intentionally excluded, as SCHEMA.TABLE"
     )
     takes: Seconds = Field(default=600.0, gt=0, description="the timeout for a dump, and for its restore")
+    image: str = Field(
+        default="",
+        description="an image with sh, find and stat that unpacks its dumps; empty: that of the job or the database",
+    )
+    scratch_memory: str = Field(
+        default="", pattern=f"^({_SIZE})?$", description="the scratch server's memory limit; empty: as the database's"
+    )
+    scratch_storage: str = Field(
+        default="10Gi", pattern=f"^{_SIZE}$", description="how much of a node's disk the scratch server may use"
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _all_unless_named(cls, keys: Any) -> Any:
+        return {"all_databases": "database" not in keys, **keys} if isinstance(keys, dict) else keys
+
+    @property
+    def only_database(self) -> str:
+        """The database that is dumped, or an empty string for all."""
+        return "" if self.all_databases else self.database
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.cronjob}"

@@ -10,7 +10,7 @@ from pytest_k8sha import _clock
 from pytest_k8sha.errors import ApiError, TransportError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from pytest_k8sha.kube.client import Client
 
@@ -50,6 +50,36 @@ def execute(
             socket.write_stdin(stdin)
             if socket.subprotocol == "v5.channel.k8s.io":  # only v5 can signal the end of the input
                 socket.close_channel(0)
+        out, err, status = _listen(socket, deadline, command[0], path)
+    finally:
+        socket.close()
+    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+
+
+def upload(
+    client: Client,
+    pod: str,
+    namespace: str,
+    command: Sequence[str],
+    chunks: Iterable[bytes],
+    *,
+    container: str = "",
+    timeout: float,
+) -> Executed:
+    """Like `execute`, but streams ``chunks`` to the standard input. The command must print little, and must know how
+    many bytes to read: older servers cannot signal the end of the input."""
+    from websocket import WebSocketException
+
+    deadline = _clock.Deadline(timeout)
+    socket, path = connect(client, pod, namespace, command, container=container, stdin=True, timeout=timeout)
+    try:
+        for chunk in chunks:
+            if deadline.passed:
+                raise TransportError("timeout", method="EXEC", path=path, cause=f"no end after {timeout:g} s")
+            try:
+                socket.write_stdin(chunk)
+            except (WebSocketException, OSError):
+                break  # the command may have exited, and its status says why
         out, err, status = _listen(socket, deadline, command[0], path)
     finally:
         socket.close()

@@ -21,6 +21,8 @@ class SidecarInjector:
     """The image that marks a container of a template as one that the webhook completes."""
     shutdown: str = "its webhook decides how it shuts down"
     """How such a container drains without a preStop hook, as a sentence for the report."""
+    opt_out: tuple[str, str] | None = None
+    """The key and value of the label or annotation that keeps the proxy out of a pod."""
 
 
 SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("sidecar_injectors")

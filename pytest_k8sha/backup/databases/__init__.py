@@ -1,1 +1,1 @@
-"""Databases that run as pods, behind one protocol."""
+"""Restores database dumps into scratch servers, and compares them with their source."""

@@ -1,4 +1,8 @@
-"""The protocol of a database whose dumps can be restored, and the table digests that verify the restore."""
+"""The protocols of a database whose dumps can be restored, and the table digests that verify the restore.
+
+A database product derives its class from `pytest_k8sha.backup.databases.restorable.RestorableDatabase`, and provides
+`DumpScripts` and a `Table` for each of its tables, collections or key spaces.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +17,24 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.backup.plan import ApplicationPlan
+    from pytest_k8sha.databases.engine import Server
     from pytest_k8sha.kube.resources import Object
+
+UNSUPPORTED = 93
+"""The exit code of `DumpScripts.inspect` for a file in another format. The result is inconclusive."""
+
+INCOMPLETE = 94
+"""The exit code of `DumpScripts.inspect` for a dump without its end marker, or with a wrong checksum."""
 
 
 @dataclass(frozen=True)
 class Table:
-    """A digest of a table. Duplicate rows are counted, and row order is ignored."""
+    """A digest of a table. Duplicate rows are counted, and row order is ignored.
+
+    A stored dump is hours old, so its tables may differ from the source. The optional fields say what the source knows
+    about its past; a scratch server needs only ``columns``. Times are seconds since the epoch, and are upper bounds: a
+    time that is too late only weakens the check, while one that is too early fails a good dump.
+    """
 
     rows: int
     digest: str
@@ -28,6 +44,15 @@ class Table:
     sample: tuple[str, ...]
     """HASH:TRANSACTION of each row whose hash ends with ``width`` zeros."""
     width: int = 0
+    created: float | None = None
+    """The table has existed since this time at the latest. A later dump that lacks it fails."""
+    modified: float | None = None
+    """No row has changed after this time. A later dump must have the same digest."""
+    row_times: tuple[tuple[str, float], ...] = ()
+    """The HASH of each sampled row, and a time since which the table has had a row with that hash. A later dump must
+    have it. A product that knows only when a row was inserted samples the hashes of the keys."""
+    columns: str = ""
+    """The names and types of the columns, if changing them changes the hashes of rows that nobody wrote."""
 
     def holds(self, other: Table) -> bool:
         """Whether both tables have the same rows, regardless of the transactions that wrote them."""
@@ -40,6 +65,14 @@ class Table:
     def lacks(self, expected: Counter[str]) -> int:
         """Returns how many of the expected rows are missing from this table."""
         return (expected - _hashes(Counter(self.sample))).total()
+
+
+def sample_width(rows: int) -> int:
+    """Returns the `Table.width` that samples at most about 4,096 rows. Each step keeps 1 row in 16."""
+    width = 0
+    while rows >> (4 * width) > 4096:
+        width += 1
+    return width
 
 
 def _hashes(sample: Counter[str]) -> Counter[str]:
@@ -77,3 +110,57 @@ class DumpRestore(Database, Protocol):
 
     def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> AbstractContextManager[ScratchServer]:
         """Runs a helper pod with the image and the permissions of the member ``pod``, and with ``claim`` mounted."""
+
+
+@dataclass(frozen=True)
+class DumpScripts:
+    """How to load the dumps of one database product.
+
+    The scripts run with ``sh`` in a helper pod that has the image of the source and the user of its server process. The
+    pod has no credentials, DNS or volume of the source. ``$HOME`` is the current directory, and the only writable one.
+    ``$DUMP`` is the dump: a file that is already decompressed, or a directory. A tar archive is extracted to a
+    directory, whose files keep their paths and their own compression; an archive of one file becomes that file. Without
+    ``tar`` in the image, it stays a file. ``$DATABASE`` is the plan's database, or empty for all databases.
+
+    Exit code 127 means that a program is missing, which is inconclusive. The core has already failed a dump that is
+    empty, or whose compression or archive is damaged.
+    """
+
+    inspect: str
+    """Exits with `UNSUPPORTED` or `INCOMPLETE`, or else with 0. It may print the line ``taken=SECONDS`` if the dump
+    records when it began, and ``database=NAME`` if the plan names no database and the dump holds only that one."""
+    start: str
+    """Starts an empty server in the background, and waits for it. The server must listen only on a socket in ``$HOME``
+    or on the loopback address, and must not replicate or run scheduled jobs, whatever the dump says. May be empty."""
+    load: str
+    """Loads the dump, and returns when the server can be queried. Any exit code other than 0 fails the dump, so the
+    script exits with 0 after harmless errors."""
+    error: str
+    """A regular expression. A line of output of ``load`` in which it is found fails the dump. Messages quote data, so
+    only its groups are reported: capture error codes, line numbers and fixed texts."""
+    harmless: str = ""
+    """A regular expression for the lines with errors that lose no data, such as an unknown owner."""
+    directory: str = ""
+    """For dumps that are directories: a regular expression for the whole path of one of their files, which starts with
+    a slash. Its first group is the directory."""
+    programs: frozenset[str] = frozenset()
+    """The process names of the source's server, if its database has no `Engine`."""
+
+
+@runtime_checkable
+class StoredDumpRestore(DumpRestore, Protocol):
+    """Optional for a `Database`: the dumps that its backup job has stored can be restored and compared with it."""
+
+    def dump_scripts(self, member: str) -> DumpScripts:
+        """Returns the scripts. They may depend on the settings of ``member``, which is the primary."""
+
+    def table_digests(
+        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+    ) -> dict[str, Table]:
+        """Returns the digest of each table of ``plan.only_database``, or of all databases if that is empty.
+
+        ``server`` is a member, or with ``scratch`` the server that `DumpScripts` started in its ``$HOME``, which is
+        `pytest_k8sha.backup.helper_pod.HOME`. A table in ``like`` is sampled with the same width. Leaves out system
+        tables, and the test tables whose names start with ``k8sha_``. Only reads, for at most ``plan.takes`` seconds
+        per request. Names reach the record, and values must not, even in an error.
+        """

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.backup import helper_pod
+from pytest_k8sha.backup.databases import dump_source
 from pytest_k8sha.backup.databases.dump_files import DUMPS, DumpFiles
-from pytest_k8sha.backup.databases.dump_restore import DumpRestore
 from pytest_k8sha.checks.catalogue import check
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.databases import operators
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.backup.databases.dump_files import Latest
     from pytest_k8sha.backup.databases.dump_restore import Table
     from pytest_k8sha.backup.plan import ApplicationPlan, Plan
+    from pytest_k8sha.databases.named import NamedDatabase
     from pytest_k8sha.fleet.cluster import Cluster
 
 EMPTY_GZIP_BYTES = 64
@@ -64,10 +65,12 @@ class Trial:
     requires=["nodes:real"],
 )
 def check_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
-    restore(judge, cluster, restore_plan.applications)
+    restore(judge, cluster, restore_plan.applications, restore_plan.databases)
 
 
-def restore(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan]) -> None:
+def restore(
+    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], named: Sequence[NamedDatabase] = ()
+) -> None:
     """Tests every application of the plan that names a claim. Raises `NotEvaluated` if none does."""
     dump_plans = [plan for plan in plans if plan.claim]
     if not dump_plans:
@@ -76,14 +79,14 @@ def restore(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan]) ->
             remedy="name both in `applications` of the restore plan",
         )
     with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-        for plan_judge in pool.map(partial(_test_dump, cluster, judge), dump_plans):
+        for plan_judge in pool.map(partial(_test_dump, cluster, named, judge), dump_plans):
             judge.findings += plan_judge.findings
 
 
-def _test_dump(cluster: Cluster, parent: Judge, plan: ApplicationPlan) -> Judge:
+def _test_dump(cluster: Cluster, named: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan) -> Judge:
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
-    for step in (_check_existing_dump, _check_new_dump):
+    for step in (_check_existing_dump, partial(_check_new_dump, named=named)):
         try:
             step(judge, cluster, plan)
         except K8shaError as error:
@@ -95,18 +98,18 @@ def _check_existing_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan) 
     check_newest_dump(judge, plan, _kept(cluster, plan))
 
 
-def _check_new_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan) -> None:
-    if reason := _skip_reason(cluster, plan):
+def _check_new_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase]) -> None:
+    if reason := _skip_reason(cluster, plan, named):
         judge.skip(f"dump of {plan}", f"no trial restore was run: {reason}")
     else:
-        report(judge, plan, attempt(cluster, plan))
+        report(judge, plan, attempt(cluster, plan, named))
 
 
-def _skip_reason(cluster: Cluster, plan: ApplicationPlan) -> str:
+def _skip_reason(cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase]) -> str:
     """Returns why the trial restore is skipped, or an empty string if it is not."""
     if not plan.claim_only:
         return "the plan does not say that its job writes to this claim and nowhere else (claim_only: true)"
-    if plan.system or _dump_sources(cluster, plan):
+    if plan.system or dump_source.candidates(cluster, plan, named):
         return ""
     return f"its namespace has no {operators.engines()} to restore it in"
 
@@ -155,15 +158,19 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
         judge.skip(subject, description)
 
 
-def attempt(cluster: Cluster, plan: ApplicationPlan) -> Trial:
+def attempt(cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase] = ()) -> Trial:
     """Creates and restores one dump. Raises `K8shaError` if that is not possible, which proves nothing about the
     dump."""
-    database = _dump_source(cluster, plan)
+    cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
+    database = dump_source.choose(dump_source.candidates(cluster, plan, named), plan, cronjob)
     primary = operators.primary_of(database)
     pod = next(member_pod for member_pod in database.pods() if member_pod["metadata"]["name"] == primary)
     before = database.digests(primary, plan)
     if not any(table.rows for table in before.values()):
-        raise Inconclusive(f"the database {plan.database} of {database} has no rows to restore")
+        raise Inconclusive(
+            f"{database} has no rows to restore in the database that the plan names",
+            remedy="set `database` of the application in the restore plan",
+        )
     database.lagging(MAX_REPLICATION_LAG)  # jobs often dump a replica, so let the replicas catch up
     with rerun(cluster, plan) as claim:
         trial = Trial(before, database.digests(primary, plan, before))
@@ -213,7 +220,7 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
                 name=name,
                 code="table-missing",
             )
-        elif before == after:
+        elif before.holds(after) and (before.writers, before.sample) == (after.writers, after.sample):
             shortfall = "" if restored.holds(before) else f" of {before.rows}"
             shortfall += ", with different content" if shortfall and restored.rows == before.rows else ""
             judge.that(
@@ -243,26 +250,6 @@ def _report_busy(judge: Judge, subject: str, name: str, before: Table, after: Ta
         judge.unsure(subject, "it was restored empty, and all of its rows changed during the dump")
     else:
         judge.skip(subject, "all of its rows changed during the dump, so none can be compared")
-
-
-def _dump_sources(cluster: Cluster, plan: ApplicationPlan) -> list[DumpRestore]:
-    """Returns the databases of the plan's namespace that the dump may come from, and that support a trial restore."""
-    return [
-        database
-        for database in operators.discover(cluster, [plan.namespace])
-        if isinstance(database, DumpRestore) and plan.system in {"", database.name} and database.is_dump_source()
-    ]
-
-
-def _dump_source(cluster: Cluster, plan: ApplicationPlan) -> DumpRestore:
-    databases = _dump_sources(cluster, plan)
-    if len(databases) == 1:
-        return databases[0]
-    names = ", ".join(database.name for database in databases) or "none"
-    raise Inconclusive(
-        f"one {operators.engines()} is expected in {plan.namespace}; found: {names}",
-        remedy="name it as `system` of the application in the restore plan",
-    )
 
 
 keep_earlier_names(__name__)

@@ -2,4 +2,4 @@
 
 from pytest_k8sha.workloads.injectors import SidecarInjector
 
-SIDECAR_INJECTORS = [SidecarInjector("consul-dataplane")]
+SIDECAR_INJECTORS = [SidecarInjector("consul-dataplane", opt_out=("consul.hashicorp.com/connect-inject", "false"))]

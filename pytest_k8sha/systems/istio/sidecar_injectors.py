@@ -7,6 +7,9 @@ INJECTED_IMAGE = "auto"
 
 SIDECAR_INJECTORS = [
     SidecarInjector(
-        "istio-proxy", placeholder_image=INJECTED_IMAGE, shutdown="Istio's proxy drains by its terminationDrainDuration"
+        "istio-proxy",
+        placeholder_image=INJECTED_IMAGE,
+        shutdown="Istio's proxy drains by its terminationDrainDuration",
+        opt_out=("sidecar.istio.io/inject", "false"),
     )
 ]

@@ -2,4 +2,4 @@
 
 from pytest_k8sha.workloads.injectors import SidecarInjector
 
-SIDECAR_INJECTORS = [SidecarInjector("kuma-sidecar")]
+SIDECAR_INJECTORS = [SidecarInjector("kuma-sidecar", opt_out=("kuma.io/sidecar-injection", "disabled"))]

@@ -2,4 +2,4 @@
 
 from pytest_k8sha.workloads.injectors import SidecarInjector
 
-SIDECAR_INJECTORS = [SidecarInjector("linkerd-proxy")]
+SIDECAR_INJECTORS = [SidecarInjector("linkerd-proxy", opt_out=("linkerd.io/inject", "disabled"))]

@@ -220,7 +220,7 @@ def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPa
     nobody: Any = None
     tried: list[ApplicationPlan] = []
 
-    def attempt(_: Any, plan: ApplicationPlan) -> Trial:
+    def attempt(_: Any, plan: ApplicationPlan, _named: Any) -> Trial:
         tried.append(plan)
         return Trial({}, {}, missing="nothing was run")
 

@@ -1,0 +1,52 @@
+"""When the runs of a backup CronJob began. A file's time only says when its dump ended."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kube.objects import controller
+from pytest_k8sha.kube.timestamps import seconds_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.kube.resources import Object
+
+CLOCK_SKEW = 5.0
+"""Seconds by which the clocks of a cluster's machines may differ."""
+
+
+@dataclass(frozen=True)
+class Run:
+    """A run of the job, in seconds since the epoch. ``end`` is None while it is active."""
+
+    start: float
+    end: float | None
+
+
+def runs(cronjob: Object, jobs: Iterable[Object]) -> list[Run]:
+    """Returns the runs that the CronJob's remaining jobs and its status show."""
+    found = []
+    for job in jobs:
+        status = job.get("status") or {}
+        if controller(job).get("uid") == cronjob["metadata"]["uid"] and status.get("startTime"):
+            conditions = [c for c in status.get("conditions") or [] if c["status"] == "True"]
+            ends = [c["lastTransitionTime"] for c in conditions if c["type"] in {"Complete", "Failed"}]
+            found.append(Run(seconds_of(status["startTime"]), seconds_of(ends[0]) if ends else None))
+    status = cronjob.get("status") or {}
+    start, end = status.get("lastScheduleTime"), status.get("lastSuccessfulTime")
+    if start and end and start <= end and not any(run.start >= seconds_of(start) for run in found):
+        found.append(Run(seconds_of(start), seconds_of(end)))
+    return found
+
+
+def is_unfinished(written: float, known: Iterable[Run]) -> bool:
+    """Whether an active run may still be writing a file that was last written at that time."""
+    return any(run.end is None and written >= run.start - CLOCK_SKEW for run in known)
+
+
+def start_of(written: float, known: Iterable[Run]) -> float | None:
+    """Returns the start of the run that wrote a file at that time, or None if that run is no longer known."""
+    starts = [run.start for run in known if run.end and run.start - CLOCK_SKEW <= written <= run.end + CLOCK_SKEW]
+    return min(starts, default=None)

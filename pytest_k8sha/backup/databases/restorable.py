@@ -1,0 +1,76 @@
+"""The base class of a database product whose dumps can be restored."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.backup.databases import dump_stores, scratch_pod
+from pytest_k8sha.databases.engine import Server
+from pytest_k8sha.databases.pod_database import PodDatabase
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.backup.databases.dump_restore import DumpScripts, ScratchServer, StoredDumpRestore, Table
+    from pytest_k8sha.backup.plan import ApplicationPlan
+    from pytest_k8sha.kube.resources import Object
+
+
+class RestorableDatabase(PodDatabase, ABC):
+    """Implements `DumpRestore` and `StoredDumpRestore` with the two abstract methods. Name the subclass as
+    `Engine.database_class`.
+
+    The core finds the newest dump, copies it into a helper pod, unpacks it, runs the scripts, measures the time and
+    compares the tables.
+    """
+
+    @abstractmethod
+    def dump_scripts(self, member: str) -> DumpScripts:
+        """See `StoredDumpRestore.dump_scripts`."""
+
+    @abstractmethod
+    def table_digests(
+        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+    ) -> dict[str, Table]:
+        """See `StoredDumpRestore.table_digests`."""
+
+    def is_dump_source(self) -> bool:
+        return True
+
+    def digests(self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None) -> dict[str, Table]:
+        server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
+        return self.table_digests(server, plan, like, scratch=False)
+
+    @contextmanager
+    def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> Iterator[ScratchServer]:
+        with scratch_pod.running(self.cluster, self, pod, plan, claim, plan.takes) as scratch:
+            yield _ClaimServer(self, scratch)
+
+
+class _ClaimServer:
+    """Implements `ScratchServer` for the claim of a job that was just run."""
+
+    def __init__(self, database: StoredDumpRestore, pod: scratch_pod.ScratchPod) -> None:
+        self._database, self._pod, self._is_loaded = database, pod, False
+        self._dumps = dump_stores.dumps(pod.files()[0], pod.plan, pod.scripts.directory)
+
+    def dump(self) -> tuple[str, int]:
+        dump = dump_stores.newest(self._dumps)
+        return (str(dump), dump.size) if dump else ("", 0)
+
+    def restore(self, path: str) -> str:
+        self._pod.copy(next(dump for dump in self._dumps if str(dump) == path))
+        try:
+            self._pod.inspect()
+        except scratch_pod.BadDump as error:
+            return f"{path} {error.problem}"
+        self._pod.start()
+        errors, _ = self._pod.load()
+        self._is_loaded = not errors
+        return errors
+
+    def digests(self, like: Mapping[str, Table]) -> dict[str, Table]:
+        pod = self._pod
+        return self._database.table_digests(pod.server, pod.plan, like, scratch=True) if self._is_loaded else {}

@@ -1,0 +1,240 @@
+"""Restores the newest dump that a backup job has stored into a scratch server, and compares it with its source."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.backup.databases import comparison, dump_source, dump_stores, job_runs, scratch_pod
+from pytest_k8sha.backup.databases.dump_restore import StoredDumpRestore
+from pytest_k8sha.backup.databases.scratch_pod import BadDump
+from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.databases import operators
+from pytest_k8sha.databases.engine import Login, Server
+from pytest_k8sha.databases.pod_database import PodDatabase
+from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
+from pytest_k8sha.kube.objects import name_of
+from pytest_k8sha.kube.timestamps import hours
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.probes.control_plane import server_time
+from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.probes.thresholds import check_age, within
+from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
+from pytest_k8sha.suites.restore.controls import RESTORE
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.backup.databases.dump_restore import Table
+    from pytest_k8sha.backup.databases.dump_stores import Dump
+    from pytest_k8sha.backup.databases.scratch_pod import ScratchPod
+    from pytest_k8sha.backup.plan import ApplicationPlan, Plan
+    from pytest_k8sha.databases.named import NamedDatabase
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.resources import Object
+
+TABLE = "stored dumps"
+MAX_PARALLEL = 2
+"""The number of dumps that are restored concurrently. More would distort their restore times."""
+
+MARGIN = MAX_REPLICATION_LAG + job_runs.CLOCK_SKEW
+"""A dump need not have the writes of this many seconds before it began: it may come from a replica."""
+
+
+@check(
+    "RST-APP-002",
+    "The newest stored dump is complete, is within the RPO, and restores within the RTO",
+    severity="critical",
+    impact="disrupt",
+    why="A recovery uses the dump that is stored, and a job can report success after it wrote an empty or partial one.",
+    remedy="Make the job fail when any of its commands fails (set -o pipefail), dump every table, and run it again.",
+    controls=RESTORE,
+    requires=["nodes:real"],
+)
+def check_stored_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    restore(judge, cluster, restore_plan.applications, restore_plan.objectives.rto, restore_plan.databases)
+
+
+def restore(
+    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], rto: float, named: Sequence[NamedDatabase] = ()
+) -> None:
+    """Tests every application that names a claim or a bucket. Raises `NotEvaluated` if none does."""
+    if not any(plan.claim or plan.bucket for plan in plans):
+        raise NotEvaluated(
+            "the restore plan names no application with the claim or bucket that its dumps are stored in",
+            remedy="set `claim` or `bucket` in `applications` of the restore plan",
+        )
+    trials = [_Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto) for plan in plans]
+    with ThreadPoolExecutor(MAX_PARALLEL) as pool:
+        list(pool.map(lambda trial: trial.run(named), trials))
+    for trial in trials:
+        judge.findings += trial.judge.findings
+        judge.measures += trial.judge.measures
+    if rows := [trial.row() for trial in trials if trial.dump]:
+        judge.table(TABLE, rows)
+
+
+@dataclass
+class _Trial:
+    """The restore of one application's dump. Times are on the API server's clock."""
+
+    judge: Judge
+    cluster: Cluster
+    plan: ApplicationPlan
+    rto: float
+    dump: Dump | None = None
+    now: float = 0.0
+    written: float = 0.0
+    began: float | None = None
+    """When the dump began, if the dump or its job says so."""
+    steps: dict[str, float] = field(default_factory=dict)
+    """The seconds that each finished step of the restore took."""
+    _started: float = 0.0
+
+    @property
+    def subject(self) -> str:
+        return f"stored dump of {self.plan}"
+
+    def run(self, named: Sequence[NamedDatabase]) -> None:
+        try:
+            self._run(named)
+        except NotEvaluated as error:
+            self.judge.skip(self.subject, str(error))
+        except BadDump as error:
+            description = f"{self.dump} ({self.dump.size} bytes) {error.problem}" if self.dump else error.problem
+            self.judge.bad(self.subject, seen=description, name=str(self.plan), code=error.code)
+        except K8shaError as error:
+            self.judge.unsure(self.subject, f"{self.dump}: {error}" if self.dump else str(error))
+        if self.dump:
+            self._check_age()
+
+    def row(self) -> dict[str, object]:
+        assert self.dump  # noqa: S101 - the caller has checked it
+        return {
+            "application": str(self.plan),
+            "dump": str(self.dump),
+            "bytes": self.dump.size,
+            "age": hours(max(0.0, self.now - (self.began or self.written))),
+            "restore time": f"{sum(self.steps.values()):.1f} s" if "load" in self.steps else "",
+            "steps": ", ".join(f"{step} {seconds:.1f} s" for step, seconds in self.steps.items()),
+            "verdict": str(self.judge.conclude()[0]),
+        }
+
+    def _run(self, named: Sequence[NamedDatabase]) -> None:
+        cluster, plan = self.cluster, self.plan
+        if not (plan.claim or plan.bucket):
+            raise NotEvaluated("the restore plan names neither its `claim` nor its `bucket`")
+        cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
+        database = self._database(cronjob, named)
+        primary = operators.await_primary(database)
+        member = cluster.resource("v1", "Pod").get(primary, plan.namespace)
+        self._started = _clock.now()
+        claim, timeout = "" if plan.bucket else plan.claim, max(plan.takes, self.rto + 1)
+        with scratch_pod.running(cluster, database, member, plan, claim, timeout) as pod:
+            self._finish("pod")
+            try:
+                harmless = self._restore(pod, cronjob)
+            except TransportError:
+                if not pod.deadline.passed:
+                    raise
+                problem = f"was not restored within {timeout:g} s; the RTO is {self.rto:g} s"
+                raise BadDump(problem, "objective-exceeded") from None
+            self._check_time()
+            login = database.login if isinstance(database, PodDatabase) else Login()
+            server = Server(cluster, plan.namespace, name_of(member), database.container(primary), login)
+            source = database.table_digests(server, pod.plan, None, scratch=False)
+            restored = database.table_digests(pod.server, pod.plan, source, scratch=True)
+        if harmless:
+            self.judge.skip(f"{self.subject}: errors", f"{harmless} errors that lose no data were ignored")
+        cutoff = (self.began or self.written - plan.takes) - MARGIN
+        report_tables(self.judge, plan, source, restored, cutoff)
+
+    def _database(self, cronjob: Object, named: Sequence[NamedDatabase]) -> StoredDumpRestore:
+        databases = dump_source.candidates(self.cluster, self.plan, named)
+        if not databases and not self.plan.system:
+            raise NotEvaluated(f"its namespace has no {operators.engines()} to compare it with")
+        database = dump_source.choose(databases, self.plan, cronjob)
+        if not isinstance(database, StoredDumpRestore):
+            raise NotEvaluated(f"the support for {database} cannot restore stored dumps")
+        return database
+
+    def _restore(self, pod: ScratchPod, cronjob: Object) -> int:
+        """Returns the number of harmless errors."""
+        self._fetch(pod, cronjob)
+        self._finish("copy")
+        taken = pod.inspect().get("taken", "")
+        if taken.isdecimal() and float(taken) < (self.began or self.written):  # the job may have copied an old file
+            self.began = float(taken)
+        self._finish("unpack")
+        pod.start()
+        self._finish("start")
+        errors, harmless = pod.load()
+        if errors:
+            raise BadDump(f"does not restore without errors: {errors}", "restore-errors")
+        self._finish("load")
+        return harmless
+
+    def _fetch(self, pod: ScratchPod, cronjob: Object) -> None:
+        """Finds the newest dump, and copies it into the pod."""
+        plan = self.plan
+        bucket = next(iter(dump_stores.DUMP_BUCKETS))(plan) if plan.bucket else None
+        files, store_time = (bucket or pod).files()
+        self.now = server_time(self.cluster)
+        offset = self.now - store_time if abs(self.now - store_time) > job_runs.CLOCK_SKEW else 0.0
+        runs = job_runs.runs(cronjob, self.cluster.resource("batch/v1", "Job").list(plan.namespace))
+        dumps = dump_stores.dumps(files, plan, pod.scripts.directory)
+        dump = dump_stores.newest([d for d in dumps if not job_runs.is_unfinished(d.written + offset, runs)])
+        if dump is None:
+            place = f"the bucket {plan.bucket}" if bucket else f"the claim {plan.claim}"
+            problem = f"{place} has no dump that matches {plan.prefix}{plan.file}"
+            if dumps or not any(run.end for run in runs):
+                raise Inconclusive(f"{problem} from a finished run of CronJob {plan}")
+            raise BadDump(problem, "dump-missing")
+        self.dump, self.written = dump, dump.written + offset
+        self.began = job_runs.start_of(self.written, runs)
+        if not dump.size:
+            raise BadDump("is empty", "dump-empty")
+        if bucket:
+            pod.download(dump, bucket)
+        else:
+            pod.copy(dump)
+
+    def _finish(self, step: str) -> None:
+        self.steps[step] = _clock.now() - self._started - sum(self.steps.values())
+
+    def _check_time(self) -> None:
+        took = Interval.exactly(sum(self.steps.values()))
+        remedy = "restore less data, use physical backups or snapshots, or relax the RTO"
+        within(self.judge, f"{self.subject}: restore time", took, self.rto, remedy, name=f"{self.plan}: restore time")
+
+    def _check_age(self) -> None:
+        """A recovery loses what was written after the dump began."""
+        created = Interval(self.began or self.written, (self.began or self.written) + 1)
+        now = Interval(self.now, self.now + 1 + job_runs.CLOCK_SKEW * (created.lo > self.now))
+        remedy = "find out why the job stores no new dump, run it more often, or relax the RPO"
+        check_age(self.judge, f"{self.subject}: age", created, now, self.plan.max_age, remedy, name=f"{self.plan}: age")
+
+
+def report_tables(
+    judge: Judge, plan: ApplicationPlan, source: Mapping[str, Table], restored: Mapping[str, Table], cutoff: float
+) -> None:
+    """Records a finding for each table. The dump must have everything from before ``cutoff``."""
+    subject, results = f"stored dump of {plan}", comparison.compare(source, restored, cutoff, plan.excluded)
+    for table, result in results.items():
+        table_subject, name = f"{subject}: table {table}", f"{plan}: {table}"
+        if result.verdict is Verdict.FAILED:
+            judge.bad(table_subject, seen=result.description, name=name, code=result.code)
+        elif result.verdict is Verdict.INCONCLUSIVE:
+            judge.unsure(table_subject, result.description, name=name)
+        else:
+            (judge.ok if result.verdict is Verdict.PASSED else judge.skip)(table_subject, result.description)
+    if not any(result.shares_rows or result.verdict is Verdict.FAILED for result in results.values()):
+        rows, restored_rows = (sum(table.rows for table in side.values()) for side in (source, restored))
+        judge.unsure(
+            subject,
+            f"none of its {restored_rows} rows is known to match one of the {rows} rows of the source; remedy: check "
+            "`system` and `database` in the restore plan, or run the backup job and repeat the check",
+        )
