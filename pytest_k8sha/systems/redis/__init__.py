@@ -1,4 +1,4 @@
-"""Support for Redis."""
+"""Support for Redis and Valkey."""
 
 from pytest_k8sha.extension import System
 

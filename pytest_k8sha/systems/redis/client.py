@@ -1,0 +1,122 @@
+"""Runs commands with the client of a Redis or Valkey image."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.databases.client_session import ClientSession
+from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.probes.stores import SqlRefused
+
+if TYPE_CHECKING:
+    from pytest_k8sha.databases.engine import Server
+    from pytest_k8sha.kube.exec_session import ExecSession
+
+LOGIN = r"""
+cli=$(command -v valkey-cli || command -v redis-cli) || exit 127
+
+# The server shows its address in its process title. A sidecar would reach the pod's other server on the default port.
+for file in /proc/[0-9]*/comm; do
+  read -r name 2> /dev/null < "$file" || continue
+  case $name in redis-se* | valkey-se*) ;; *) continue ;; esac
+  address=$(tr '\0' ' ' < "${file%comm}cmdline" | sed -nE 's/^[^ ]+ ([^ ]+:[0-9]+)( .*)?$/\1/p')
+  [ -z "$address" ] || break
+done
+host=${address%:*} port=${address##*:}
+case $host in '' | '*' | 0.0.0.0) host=127.0.0.1 ;; ::*) host=::1 ;; esac
+
+set --
+case $(first_of REDIS_TLS_ENABLED VALKEY_TLS_ENABLED REDIS_SENTINEL_TLS_ENABLED VALKEY_SENTINEL_TLS_ENABLED TLS_MODE) in
+  yes | true)
+    for name in VALKEY_SENTINEL_TLS REDIS_SENTINEL_TLS VALKEY_TLS REDIS_TLS; do
+      eval "cert=\${${name}_CERT_FILE:-\$cert} key=\${${name}_KEY_FILE:-\$key} ca=\${${name}_CA_FILE:-\$ca}"
+    done
+    cert=${cert:-$REDIS_TLS_CERT} key=${key:-$REDIS_TLS_CERT_KEY} ca=${ca:-${REDIS_TLS_CA_CERT:-$REDIS_TLS_CA_KEY}}
+    tls_port=$(first_of REDIS_TLS_PORT VALKEY_TLS_PORT REDIS_TLS_PORT_NUMBER VALKEY_TLS_PORT_NUMBER)
+    case $tls_port in '' | *[!0-9]*) ;; *) port=$tls_port ;; esac
+    set -- --tls ${cert:+--cert "$cert" --key "$key"} ${ca:+--cacert "$ca"}
+    ;;
+esac
+set -- "$cli" -h "$host" -p "${login_port:-${port:-6379}}" ${login_user:+--user "$login_user"} "$@"
+
+password=${login_password:-$(first_of REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD AUTH)}
+[ -n "$password" ] || password=$(
+  cat /usr/local/etc/redis/*.conf /usr/local/etc/valkey/*.conf /etc/redis/*.conf /etc/valkey/*.conf 2> /dev/null |
+    sed -nE 's/^ *requirepass +"?([^"]*[^" ])"? *$/\1/p' | tail -n 1
+)
+unset REDISCLI_AUTH VALKEYCLI_AUTH
+[ -z "$password" ] || export REDISCLI_AUTH="$password"
+info=$("$@" INFO server 2>&1 < /dev/null)
+case $info in *'without any password configured'* | *'no password is set'*)
+  unset REDISCLI_AUTH
+  info=$("$@" INFO server 2>&1 < /dev/null)
+esac
+case $info in '# Server'*) ;; *) printf '%s\n' "$info" | head -n 1 >&2; exit 1 ;; esac
+"""
+"""Logs in, and leaves the client's command in ``$@``. The client would continue after a failed login, so it is tried
+first."""
+
+_SCRIPT = LOGIN + """printf '%s\\nk8sha-ready\\n' "$info"; exec "$@" --csv"""
+
+_VALUE = re.compile(r'"((?:[^"\\]|\\.)*)"|([^,]+)')
+_TEXT_REPLIES = ("INFO", "CLUSTER NODES")
+"""The client prints these replies as they are."""
+
+
+class Client(ClientSession):
+    """Each reply is one row of values, in which arrays are flattened. A text reply has a row for each line."""
+
+    program = "redis-cli or valkey-cli"
+    ping = "PING"
+
+    def __init__(self, server: Server, timeout: float) -> None:
+        command = server.login.shell(_SCRIPT)
+        super().__init__(
+            server.cluster.client, server.pod, server.namespace, command, container=server.container, timeout=timeout
+        )
+        self._mark = f'"{self._mark}'  # the client quotes strings
+        self._echo = "ECHO"
+
+    def values(self, command: str) -> list[str]:
+        """Returns the values of the reply. Each character is a byte."""
+        return [value for row in self(command) for value in row]
+
+    def info(self) -> dict[str, str]:
+        return fields(self.values("INFO"))
+
+    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+        if statement == self.ping:
+            # Sentinel has no ECHO, and other servers refuse PING while they load data.
+            self._echo = "PING" if b"_mode:sentinel" in session.ask(b"", b"k8sha-ready", timeout)[0] else "ECHO"
+            return []
+        # When the server closes the connection, the client skips one command and reconnects. That should be the first
+        # mark, except before WAIT, which on a new connection would wait for no write.
+        begin = "" if statement.startswith("WAIT") else f'{self._echo} {self._mark}"\n'
+        lines, _ = self._ask(session, begin + statement, self._echo + ' {mark}"', timeout)
+        return parse_reply(statement, lines)
+
+    def _describe_failure(self, error: Exception) -> str:
+        text = super()._describe_failure(error)
+        if re.search("NOAUTH|WRONGPASS|AUTH failed", text):
+            text += " (set `password_env` or `password_file` for this database under `databases` in the restore plan)"
+        return text
+
+
+def parse_reply(command: str, lines: list[str]) -> list[tuple[Any, ...]]:
+    """Parses what the client printed with ``--csv``. A command that the server answers with an error has no effect."""
+    if lines and command.startswith(_TEXT_REPLIES):
+        if re.match("[A-Z]{3,}[ ,]", lines[0]):
+            raise SqlRefused(lines[0])
+        return [(line,) for line in lines if line]
+    if len(lines) != 1:
+        raise Inconclusive(f"the connection was closed before the reply to {command.split(maxsplit=1)[0]}")
+    row = [bare or text.encode().decode("unicode_escape") for text, bare in _VALUE.findall(lines[0])]
+    if lines[0].startswith("ERROR,"):
+        raise SqlRefused(row[1])
+    return [tuple(row)]
+
+
+def fields(lines: list[str]) -> dict[str, str]:
+    """Returns the fields of a reply to INFO."""
+    return dict(line.split(":", 1) for line in lines if ":" in line and not line.startswith("#"))

@@ -1,0 +1,94 @@
+"""What a Redis or Valkey database adds to `PodDatabase`: Sentinel's timeout, clients that wait, and caches."""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import closing, suppress
+from dataclasses import replace
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.databases.engine import Server
+from pytest_k8sha.databases.operators import primary_of
+from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase
+from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.systems.redis.client import Client
+from pytest_k8sha.systems.redis.session import RedisSession
+
+if TYPE_CHECKING:
+    from pytest_k8sha.databases.engine import Replication
+
+_TEMPORARY_VOLUMES = frozenset({"name", "emptyDir", "configMap", "secret", "projected", "downwardAPI"})
+
+
+class RedisDatabase(PodDatabase):
+    def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> RedisSession:
+        server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
+        return RedisSession(server, timeout, self.wait_for_replicas)
+
+    def replication(self) -> Replication:
+        """A partition must outlast Sentinel's timeout, which only the Sentinels know."""
+        replication = super().replication()
+        if self.shard or not replication.failover or (milliseconds := self._down_after()) is None:
+            return replication
+        setting = f"{replication.setting}, down-after-milliseconds {milliseconds}"
+        return replace(replication, setting=setting, detection=milliseconds / 1000)
+
+    def _down_after(self) -> int | None:
+        """Asks the Sentinels, in their own pods or in sidecars, until one monitors the primary."""
+        with closing(self.session(primary_of(self))) as session:
+            run_id = session.info()["run_id"]
+        members = self.members()
+        for pod in self.cluster.resource("v1", "Pod").list(self.namespace):
+            name = pod["metadata"]["name"]
+            for container in pod["spec"]["containers"] if name in {*members, *self.voters} else []:
+                is_server = name in members and container["name"] == self.container(name)
+                if is_server or not re.search("sentinel|26379", json.dumps(container), re.IGNORECASE):
+                    continue
+                server = Server(self.cluster, self.namespace, name, container["name"], replace(self.login, port=0))
+                with suppress(K8shaError), Client(server, STATEMENT_TIMEOUT) as sentinel:
+                    if milliseconds := down_after(sentinel.values("SENTINEL MASTERS"), run_id):
+                        return milliseconds
+        return None
+
+    def lagging(self, timeout: float) -> dict[str, str]:
+        try:
+            return super().lagging(timeout)
+        except SqlRefused as error:
+            if not str(error).startswith("NOREPLICAS"):
+                raise
+        problems = {}
+        for replica in sorted(set(self.members()) - {primary_of(self)}):
+            with closing(self.session(replica)) as session:
+                if problem := session.replication_problem():
+                    problems[replica] = f"{problem}; the primary refuses writes because of min-replicas-to-write"
+        return problems or super().lagging(timeout)
+
+    def exemption(self) -> str:
+        pods = self.pods()
+        if self.named or self.shard or len(pods) != 1:
+            return ""
+        if all(volume.keys() <= _TEMPORARY_VOLUMES for volume in pods[0]["spec"].get("volumes") or []):
+            reason = "its pod has no persistent volume"
+        else:
+            with closing(self.session(pods[0]["metadata"]["name"])) as session:
+                if session.setting("save") != "" or session.setting("appendonly") != "no":
+                    return ""
+            reason = 'it has save "" and appendonly no'
+        return (
+            f"it is treated as a cache: it has no replica and {reason}, so a new pod starts empty; if its data must "
+            "survive, name it under `databases` in the restore plan"
+        )
+
+
+def down_after(masters: list[str], run_id: str) -> int | None:
+    """Returns down-after-milliseconds of one primary, from the flattened reply to SENTINEL MASTERS."""
+    current = ""
+    for name, value in list(pairwise(masters))[::2]:
+        if name == "runid":
+            current = value
+        elif name == "down-after-milliseconds" and current == run_id:
+            return int(value)
+    return None

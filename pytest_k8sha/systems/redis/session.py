@@ -1,0 +1,142 @@
+"""A session with a Redis or Valkey server. A test table is one list."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.databases.engine import Replication, Status
+from pytest_k8sha.errors import Inconclusive, K8shaError
+from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.probes.writes import Record
+from pytest_k8sha.systems.redis.client import Client
+from pytest_k8sha.systems.redis.slots import Shard
+
+if TYPE_CHECKING:
+    from pytest_k8sha.databases.engine import Server
+
+WAIT_MILLISECONDS = 1000
+
+SENTINEL_CHANNEL = "__sentinel__:hello"
+"""Each Sentinel subscribes to this channel on the servers that it monitors."""
+
+_WAIT_REMEDY = (
+    "run two replicas, let the application send `WAIT 1 TIMEOUT` after each write that must survive, and declare that "
+    "with `wait_for_replicas: 1` under `databases` in the restore plan; or accept a loss with `rpo` there"
+)
+_FENCING_REMEDY = (
+    "with two replicas running, set min-replicas-to-write 1 and min-replicas-max-lag 3, so that an isolated primary "
+    "stops accepting writes; that only limits the loss"
+)
+_PERSISTENCE_REMEDY = (
+    "keep the data directory on a claim, run `CONFIG SET appendonly yes` on each member, and then put that setting in "
+    "the configuration, because a primary that restarts empty also empties its replicas"
+)
+
+
+class RedisSession(Client):
+    """Implements `pytest_k8sha.databases.engine.Session`."""
+
+    def __init__(self, server: Server, timeout: float, wait_for_replicas: int = 0) -> None:
+        super().__init__(server, timeout)
+        self._wait_for_replicas = wait_for_replicas
+
+    @cached_property
+    def shard(self) -> Shard | None:
+        """None unless the server is a node of a Cluster."""
+        return Shard.parse(self.values("CLUSTER NODES")) if self.info().get("cluster_enabled") == "1" else None
+
+    def setting(self, name: str) -> str | None:
+        """Returns None if CONFIG is disabled."""
+        try:
+            return next(iter(self.values(f"CONFIG GET {name}")[1:]), None)
+        except SqlRefused:
+            return None
+
+    def status(self) -> Status:
+        info = self.info()
+        if "sentinel_masters" in info:
+            return Status(primary=False, holds_data=False)
+        primary = info["role"] == "master"
+        if shard := self.shard:
+            # A node without slots is a spare. If no node has any, the checks must report that.
+            return Status(primary, shard.nodes, shard.slots, bool(shard.slots) or not shard.cluster_has_slots)
+        is_writable = info.get("slave_read_only") == "0"
+        problem = "replica-read-only is no; set it to yes" if is_writable else ""
+        return Status(primary, frozenset({info["master_replid"]}), writable_replica=problem)
+
+    def replication(self) -> Replication:
+        info, wait = self.info(), self._wait_for_replicas
+        online = sum("state=online" in value for name, value in info.items() if name.startswith("slave"))
+        names = ["min-replicas-to-write", "min-replicas-max-lag", "appendonly"]
+        settings = {name: self.setting(name) for name in [*names, *(["cluster-node-timeout"] if self.shard else [])]}
+        described = [f"{name} {value}" for name, value in settings.items() if value is not None]
+        described = [f"clients send WAIT {wait}" if wait else "clients do not send WAIT", *described]
+        remedies = [] if info.get("aof_enabled") == "1" else [_PERSISTENCE_REMEDY]
+        if not self.shard and settings["min-replicas-to-write"] in {"0", None}:
+            remedies.append(_FENCING_REMEDY)
+        remedies.append("set WAIT to at least half the number of members" if wait else _WAIT_REMEDY)
+        node_timeout = settings.get("cluster-node-timeout")
+        return Replication(
+            mode="replication with WAIT" if wait else "asynchronous replication",
+            setting=", ".join(described),
+            synchronous=0 < wait <= online,
+            failover=True if self.shard or self._has_sentinels() else None,
+            detection=int(node_timeout) / 1000 if node_timeout else None,
+            outage_remedy=(
+                "run three shards or more with two replicas each, on different nodes, and lower cluster-node-timeout"
+                if self.shard
+                else "run two replicas and three Sentinels on different nodes, and lower down-after-milliseconds"
+            ),
+            loss_remedy="; ".join(remedies),
+        )
+
+    def _has_sentinels(self) -> bool:
+        try:
+            return self.values(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[-1] != "0"
+        except SqlRefused:  # the user may not run it; discovery also looks for Sentinels
+            return False
+
+    def _key(self, table: str) -> str:
+        return self.shard.key(table) if self.shard else table
+
+    def create(self, table: str) -> None:
+        """The first write creates the list."""
+
+    def drop(self, table: str) -> None:
+        if self.values(f"EXISTS {self._key(table)}") != ["0"]:  # a primary that refuses writes also refuses DEL
+            self(f"DEL {self._key(table)}")
+
+    def write(self, table: str, seq: int, payload: bytes) -> str:
+        try:
+            key = self._key(table)
+        except Inconclusive as error:
+            raise SqlRefused(str(error)) from error  # nothing was written
+        self(f"RPUSH {key} {seq:d}:{payload.hex()}")
+        if wait := self._wait_for_replicas:
+            try:
+                [replicas] = self.values(f"WAIT {wait:d} {WAIT_MILLISECONDS}")
+            except K8shaError as error:
+                raise Inconclusive(f"{self} applied the write, and WAIT failed: {error}") from error
+            if int(replicas) < wait:
+                raise Inconclusive(f"{self} applied the write, and {replicas} of {wait} replicas confirmed it")
+        return ""
+
+    def read(self, table: str) -> list[Record]:
+        if self.shard:
+            self("READONLY")  # otherwise a replica redirects reads too
+        items = [item.partition(":") for item in self.values(f"LRANGE {self._key(table)} 0 -1")]
+        return [Record(int(seq), bytes.fromhex(payload)) for seq, _, payload in items]
+
+    def replication_problem(self) -> str:
+        info = self.info()
+        if info["role"] == "master":
+            return "it is a primary itself"
+        if info.get("master_link_status") == "up":
+            return ""
+        primary = f"{info['master_host']}:{info['master_port']}"
+        if info.get("master_sync_in_progress") == "1":
+            return f"it is still copying the data of {primary}"
+        seconds = int(info.get("master_link_down_since_seconds", -1))
+        since = f"for {seconds} s" if seconds >= 0 else "since it started"
+        return f"its link to {primary} has been down {since}; check that address and masterauth, and read its log"
