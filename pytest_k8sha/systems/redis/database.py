@@ -1,29 +1,35 @@
-"""What a Redis or Valkey database adds to `PodDatabase`: Sentinel's timeout, clients that wait, and caches."""
+"""What a Redis or Valkey database adds to `PodDatabase`: Sentinel's timeout, clients that wait, caches and dumps."""
 
 from __future__ import annotations
 
 import json
 import re
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.databases.engine import Server
 from pytest_k8sha.databases.operators import primary_of
-from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase
+from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT
 from pytest_k8sha.errors import K8shaError
 from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.systems.redis import dumps
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.backup.databases.dump_restore import DumpScripts, Table
+    from pytest_k8sha.backup.plan import ApplicationPlan
     from pytest_k8sha.databases.engine import Replication
 
 _TEMPORARY_VOLUMES = frozenset({"name", "emptyDir", "configMap", "secret", "projected", "downwardAPI"})
 
 
-class RedisDatabase(PodDatabase):
+class RedisDatabase(RestorableDatabase):
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> RedisSession:
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return RedisSession(server, timeout, self.wait_for_replicas)
@@ -38,7 +44,7 @@ class RedisDatabase(PodDatabase):
 
     def _down_after(self) -> int | None:
         """Asks the Sentinels, in their own pods or in sidecars, until one monitors the primary."""
-        with closing(self.session(primary_of(self))) as session:
+        with self.session(primary_of(self)) as session:
             run_id = session.info()["run_id"]
         members = self.members()
         for pod in self.cluster.resource("v1", "Pod").list(self.namespace):
@@ -61,7 +67,7 @@ class RedisDatabase(PodDatabase):
                 raise
         problems = {}
         for replica in sorted(set(self.members()) - {primary_of(self)}):
-            with closing(self.session(replica)) as session:
+            with self.session(replica) as session:
                 if problem := session.replication_problem():
                     problems[replica] = f"{problem}; the primary refuses writes because of min-replicas-to-write"
         return problems or super().lagging(timeout)
@@ -73,7 +79,7 @@ class RedisDatabase(PodDatabase):
         if all(volume.keys() <= _TEMPORARY_VOLUMES for volume in pods[0]["spec"].get("volumes") or []):
             reason = "its pod has no persistent volume"
         else:
-            with closing(self.session(pods[0]["metadata"]["name"])) as session:
+            with self.session(pods[0]["metadata"]["name"]) as session:
                 if session.setting("save") != "" or session.setting("appendonly") != "no":
                     return ""
             reason = 'it has save "" and appendonly no'
@@ -81,6 +87,21 @@ class RedisDatabase(PodDatabase):
             f"it is treated as a cache: it has no replica and {reason}, so a new pod starts empty; if its data must "
             "survive, name it under `databases` in the restore plan"
         )
+
+    def dump_scripts(self, member: str) -> DumpScripts:
+        with self.session(member) as session:
+            return dumps.scripts(session)
+
+    def table_digests(
+        self,
+        server: Server,
+        plan: ApplicationPlan,
+        like: Mapping[str, Table] | None,
+        *,
+        scratch: bool,  # noqa: ARG002 - the login finds a scratch server too
+    ) -> dict[str, Table]:
+        with RedisSession(server, plan.takes) as session:
+            return dumps.digests(session, plan.only_database, like or {})
 
 
 def down_after(masters: list[str], run_id: str) -> int | None:

@@ -46,12 +46,15 @@ class RedisSession(Client):
         """None unless the server is a node of a Cluster."""
         return Shard.parse(self.values("CLUSTER NODES")) if self.info().get("cluster_enabled") == "1" else None
 
-    def setting(self, name: str) -> str | None:
-        """Returns None if CONFIG is disabled."""
+    def optional(self, command: str) -> list[str]:
+        """Returns no values if the command is unknown, disabled or not permitted."""
         try:
-            return next(iter(self.values(f"CONFIG GET {name}")[1:]), None)
+            return self.values(command)
         except SqlRefused:
-            return None
+            return []
+
+    def setting(self, name: str) -> str | None:
+        return next(iter(self.optional(f"CONFIG GET {name}")[1:]), None)
 
     def status(self) -> Status:
         info = self.info()
@@ -92,10 +95,7 @@ class RedisSession(Client):
         )
 
     def _has_sentinels(self) -> bool:
-        try:
-            return self.values(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[-1] != "0"
-        except SqlRefused:  # the user may not run it; discovery also looks for Sentinels
-            return False
+        return self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in ([], ["0"])
 
     def _key(self, table: str) -> str:
         return self.shard.key(table) if self.shard else table
