@@ -82,7 +82,7 @@ end
 return reply
 """
 """Digests one page of keys in the server, so that no name or value leaves it. It reads only the values of sampled keys,
-and only the start of large ones, because the server is blocked meanwhile. A shared value has no idle time of its own."""
+and only the start of large ones, because the server is blocked meanwhile. A shared value has no idle time."""
 
 
 def scripts(source: RedisSession) -> DumpScripts:

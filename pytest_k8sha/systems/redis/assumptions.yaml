@@ -1,0 +1,43 @@
+system: Redis and Valkey
+source: https://valkey.io/docs/
+versions: []
+groups: []
+page: stateful.md
+read: the role, replication state and keys of each server, with `redis-cli` or `valkey-cli` in its pod
+assumed:
+  title:
+    is: proc-title-template
+    at: https://github.com/valkey-io/valkey/blob/4fbab5740bfef66918d6c2950dd2b3b4e07815a2/src/config.c
+    says: by default, the title of a server process has its address and port
+  password:
+    is: REDISCLI_AUTH
+    at: https://github.com/valkey-io/valkey/blob/55bbbe09a3b37a98c907dbfbc225768ff253e84f/src/valkey-cli.c
+    says: the variable from which the client reads the password
+  sentinel_channel:
+    is: __sentinel__:hello
+    at: https://github.com/valkey-io/valkey/blob/4fbab5740bfef66918d6c2950dd2b3b4e07815a2/src/sentinel.c
+    says: each Sentinel subscribes to this channel on the servers that it monitors
+  too_few_replicas:
+    is: NOREPLICAS
+    at: https://github.com/valkey-io/valkey/blob/4fbab5740bfef66918d6c2950dd2b3b4e07815a2/src/server.c
+    says: the error for a write to a primary with fewer replicas than min-replicas-to-write
+  dump_time:
+    is: ctime
+    at: https://github.com/valkey-io/valkey/blob/4fbab5740bfef66918d6c2950dd2b3b4e07815a2/src/rdb.c
+    says: the field of an RDB file that records when it was begun
+  idle_time:
+    is: hasActiveChildProcess
+    at: https://github.com/valkey-io/valkey/blob/4fbab5740bfef66918d6c2950dd2b3b4e07815a2/src/db.c
+    says: an access during a snapshot does not reset the idle time of a key, so that time dates the key but not its value
+  bitnami:
+    is: [VALKEY_PASSWORD, VALKEY_PASSWORD_FILE, VALKEY_TLS_ENABLED, VALKEY_TLS_PORT, VALKEY_TLS_CERT_FILE, VALKEY_TLS_KEY_FILE, VALKEY_TLS_CA_FILE]
+    at: https://github.com/bitnami/charts/blob/1226a31eee93b0f44696322cde9dc8de9ec42651/bitnami/valkey/templates/sentinel/statefulset.yaml
+    says: the variables of Bitnami's chart; those of its Redis chart start with REDIS
+  operator:
+    is: [REDIS_PASSWORD, TLS_MODE, REDIS_TLS_CERT, REDIS_TLS_CERT_KEY, REDIS_TLS_CA_KEY]
+    at: https://github.com/OT-CONTAINER-KIT/redis-operator/blob/00940cbadddbb172acfc6d3a6778ac084152a4b8/internal/k8sutils/statefulset.go
+    says: the variables of OpsTree's operator
+not_judged:
+- whether the application really sends WAIT, and whether its client follows a failover
+- Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket
+- append-only files as backups, and an archive with the RDB files of several shards
