@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, ClassVar
 from pytest_k8sha import _gc
 from pytest_k8sha.lint import api_versions, fixes, objects, rules, skipped
 from pytest_k8sha.lint.manifest_set import ManifestSet, usual_namespace
+from pytest_k8sha.lint.stateful import runner
 from pytest_k8sha.lint_engine.finding import LintFinding
 from pytest_k8sha.lint_engine.result import LintResult, apart_by_comments, split
 from pytest_k8sha.model import Verdict
@@ -143,6 +144,12 @@ def _judge(applied: ManifestSet, result: Result) -> Iterator[LintFinding]:
         if outcome.verdict is Verdict.FAILED:
             finding = _finding(manifest, rules.rule_of(check), outcome, applied.manifests[0].path)
             yield fixer.with_fix(finding, manifest) if manifest else finding
+    stateful = runner.run(applied)
+    yield from stateful.findings
+    result.unknown += stateful.unknown
+    result.judged += len(stateful.checked)
+    for manifest in stateful.checked:
+        unchecked.pop(id(manifest), None)
     for manifest in unchecked.values():
         if (manifest.group, manifest.kind) in rules.READ_BY_RULES:
             continue

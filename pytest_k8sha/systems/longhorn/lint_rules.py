@@ -1,0 +1,128 @@
+"""The rules of ``k8sha lint`` for Longhorn's default settings, storage classes and backup jobs."""
+
+from __future__ import annotations
+
+import re
+from difflib import get_close_matches
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.lint.stateful.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE, Location, Mistake
+from pytest_k8sha.lint.stateful.systems import LintRules
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.workloads.objects import Object
+
+SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"
+REPLACED = {
+    **dict.fromkeys(
+        ("guaranteed-engine-manager-cpu", "guaranteed-replica-manager-cpu", "guaranteed-engine-cpu"),
+        "guaranteed-instance-manager-cpu",
+    ),
+    **dict.fromkeys(
+        ("backup-target", "backup-target-credential-secret", "backupstore-poll-interval"),
+        "the ConfigMap longhorn-default-resource",
+    ),
+    "allow-node-drain-with-last-healthy-replica": "node-drain-policy",
+    "disable-replica-rebuild": "concurrent-replica-rebuild-per-node-limit",
+    "mkfs-ext4-parameters": "mkfsParams in the StorageClass",
+}
+"""Settings of earlier releases that 1.10 does not have."""
+PARAMETERS = re.findall(
+    r"\w+",
+    """numberOfReplicas staleReplicaTimeout dataLocality replicaAutoBalance diskSelector
+nodeSelector recurringJobSelector replicaSoftAntiAffinity replicaZoneSoftAntiAffinity replicaDiskSoftAntiAffinity
+backupTargetName fromBackup encrypted migratable dataEngine disableRevisionCounter""",
+)
+"""Common parameters of a StorageClass. Only a name that nearly matches one is reported, since releases add more."""
+_SHARED_NODE = "lets all replicas of a volume be on one node"
+
+
+def _settings(config_map: Object, _: Scope) -> Iterator[Mistake]:
+    if config_map["metadata"]["name"] != SETTINGS:
+        return
+    data, at = config_map.get("data") or {}, Location(config_map, ("data",))
+    settings = [(key, value, at / key) for key, value in data.items() if key != SETTINGS_KEY]
+    if settings:
+        message = f"Longhorn reads only the key {SETTINGS_KEY}, and ignores the other {len(settings)}"
+        yield Mistake(
+            IGNORED, "settings-not-read", at, message, f"write the settings as YAML text under the key {SETTINGS_KEY}"
+        )
+    for number, line in enumerate(data.get(SETTINGS_KEY, "").split("\n")):
+        if match := re.match(r"([\w-]+): *[\"']?([^\"'\s]*)", line):
+            settings.append((match[1], match[2], (at / SETTINGS_KEY).at_line(number)))
+    for name, value, location in settings:
+        if value and name in REPLACED:
+            yield Mistake(
+                IGNORED,
+                f"removed-setting:{name}",
+                location,
+                f"Longhorn 1.10 and later have no setting {name}",
+                f"use {REPLACED[name]}",
+                "warning",
+            )
+        elif re.fullmatch(r"[a-z0-9]+([A-Z]\w*)", name):
+            remedy = "write the name of the setting, in lower case with hyphens, and not that of the Helm value"
+            yield Mistake(IGNORED, f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy)
+        elif (name, value) == ("replica-soft-anti-affinity", "true"):
+            yield Mistake(STORAGE, "replicas-may-share-node", location, f"{name} {_SHARED_NODE}", 'set it to "false"')
+
+
+def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Mistake]:
+    if storage_class["provisioner"] != "driver.longhorn.io":
+        return
+    at = Location(storage_class, ("parameters",))
+    for name, value in (storage_class.get("parameters") or {}).items():
+        if name not in PARAMETERS and (near := get_close_matches(name, PARAMETERS, n=1, cutoff=0.88)):
+            yield Mistake(
+                IGNORED,
+                f"unknown-parameter:{name}",
+                at / name,
+                f"Longhorn ignores the parameter {name}",
+                f"write {near[0]}",
+                "warning",
+            )
+        elif (name, value) == ("replicaSoftAntiAffinity", "enabled"):
+            yield Mistake(STORAGE, "replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled")
+    if storage_class["metadata"]["name"] == "longhorn" and _has_settings(scope):
+        message = "Longhorn replaces the class of this name with the one in the ConfigMap longhorn-storageclass"
+        yield Mistake(
+            IGNORED,
+            "class-replaced",
+            Location(storage_class, ("metadata", "name")),
+            message,
+            "give the class another name, or edit that ConfigMap",
+            "warning",
+        )
+
+
+def _has_settings(scope: Scope) -> bool:
+    """Whether the manifests configure the installation, and so would be expected to have its backup target."""
+    return any(obj["metadata"]["name"] == SETTINGS for obj in scope.objects("", "ConfigMap"))
+
+
+def _recurring_job(job: Object, scope: Scope) -> Iterator[Mistake]:
+    if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(scope):
+        return
+    texts = (
+        f"{key}: {text}" for obj in scope.objects("", "ConfigMap") for key, text in (obj.get("data") or {}).items()
+    )
+    has_target = any(re.search(r"backup-target: *[\"']?\w", text) for text in texts)
+    if not (has_target or scope.objects("longhorn.io", "BackupTarget") or scope.objects("longhorn.io", "Setting")):
+        message = "the manifests configure Longhorn without a backup target, and a backup fails without one"
+        remedy = "set backup-target under the key default-resource.yaml of the ConfigMap longhorn-default-resource"
+        yield Mistake(INCOMPLETE_BACKUP, "no-backup-target", Location(job, ("spec", "task")), message, remedy)
+
+
+LINT_RULES = [
+    LintRules(
+        objects={
+            ("", "ConfigMap"): _settings,
+            ("storage.k8s.io", "StorageClass"): _storage_class,
+            ("longhorn.io", "RecurringJob"): _recurring_job,
+        }
+    )
+]

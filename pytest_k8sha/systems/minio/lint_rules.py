@@ -1,0 +1,82 @@
+"""The rules of ``k8sha lint`` for MinIO without its operator: the addresses of its servers, its drives and probes."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.lint.stateful.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION, Mistake
+from pytest_k8sha.lint.stateful.systems import Image, LintRules
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.lint.stateful.pods import Container
+
+_SERVERS = r"https?://{name}-(?:\{{(\d+)(\.\.\.?)(\d+)\}}|(\d+))\.([\w-]+)(?:\.([\w-]+)\.svc)?[^/\s]*(/[^\s{{$\"']*)"
+
+
+def _servers(container: Container) -> Iterator[Mistake]:
+    pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
+    line = " ".join([*container.argv, container.constants.get("MINIO_VOLUMES", "")])
+    if not re.search(r"\bserver\b", line) or container.may_import("MINIO_VOLUMES") or not pod.replicas:
+        return
+    has_addresses = re.search(
+        r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *container.env])
+    )
+    if pod.replicas > 1 and not has_addresses:
+        message = f"it has only local drives, so its {pod.replicas} pods are separate servers that do not share objects"
+        remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"
+        yield Mistake(REPLICATION, "no-replication", at, message, remedy)
+    addresses = (
+        re.findall(_SERVERS.format(name=re.escape(pod.name)), line) if pod.owner["kind"] == "StatefulSet" else []
+    )
+    if not addresses:
+        return
+    ranges = [(int(low or single), int(high or single)) for low, _, high, single, *_ in addresses]
+    first, start = min(low for low, _ in ranges), value_at(pod.owner, "spec.ordinals.start") or 0
+    last, end = max(high for _, high in ranges), start + pod.replicas - 1
+    if (first, last) != (start, end):
+        message = f"it names the servers {first} to {last}, but the StatefulSet runs the pods {start} to {end}"
+        remedy = "make spec.replicas match the addresses; to grow a deployment that has data, add a pool instead"
+        yield Mistake(MEMBERS, "server-count", at, message, remedy)
+    _, dots, _, _, service_name, namespace, path = addresses[0]
+    if dots == ".." and not container.scripts[0].shell:
+        yield Mistake(
+            MEMBERS, "two-dots", at, "MinIO expands a range only with three dots", f"write {{{first}...{last}}}"
+        )
+    if namespace and namespace != pod.namespace != "default":
+        message = f"its servers are in the namespace {pod.namespace}, but their addresses have {namespace}"
+        yield Mistake(MEMBERS, "other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning")
+    if container.mount_of(path) is None and not any(mount.path.startswith(path) for mount in container.mounts):
+        message = f"no volume is mounted at its drive {path}"
+        yield Mistake(DATA_DIRECTORY, "data-not-on-claim", at, message, f"mount a claim at {path}")
+    yield from _quorum_probes(container, service_name)
+
+
+def _quorum_probes(container: Container, service_name: str) -> Iterator[Mistake]:
+    pod = container.pod
+    service = pod.scope.by_name("", "Service", pod.namespace).get(service_name)
+    for probe in ("startupProbe", "readinessProbe"):
+        if pod.replicas < 3 or not (value_at(container.spec, f"{probe}.httpGet.path") or "").startswith(
+            "/minio/health/cluster"
+        ):
+            continue
+        if value_at(pod.owner, "spec.podManagementPolicy") != "Parallel":
+            cause = "with OrderedReady, the second pod starts only when the first is ready"
+        elif service and not value_at(service, "spec.publishNotReadyAddresses"):
+            cause = f"Service {service_name} publishes the name of a pod only when it is ready"
+        else:
+            continue
+        message = f"its {probe} needs a quorum, which never forms: {cause}"
+        yield Mistake(MEMBERS, "probe-needs-quorum", container.location / probe, message, "probe /minio/health/ready")
+
+
+_IMAGE = Image(
+    repositories=("minio/minio", "quay.io/minio/minio"),
+    programs=("mc",),
+    variables=r"(MINIO|MC)_\w+",
+    rules=(_servers,),
+)
+LINT_RULES = [LintRules(images=(_IMAGE, Image(repositories=("minio/mc", "quay.io/minio/mc"), programs=("mc",))))]

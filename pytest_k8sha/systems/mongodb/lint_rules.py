@@ -1,0 +1,88 @@
+"""What ``k8sha lint`` knows of MongoDB's official image, its key file, and a common sidecar."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.lint.stateful.kubectl import allows, granted_rules
+from pytest_k8sha.lint.stateful.mistakes import FORBIDDEN, MEMBERS, VERSIONS, Mistake
+from pytest_k8sha.lint.stateful.shell import Command
+from pytest_k8sha.lint.stateful.systems import Dump, Image, LintRules, Server, base_lacks, server_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.lint.stateful.pods import Container
+
+PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
+SIDECAR = "cvallance/mongo-k8s-sidecar"
+COPY_KEY = "copy it to an emptyDir in an init container, with owner 999 and mode 0400"
+
+
+def _lacks(container: Container) -> dict[str, str]:
+    shells = {"mongo": "mongosh"} if container.version >= (6,) else {}
+    return base_lacks(container) | shells | ({"mongosh": "mongo"} if () < container.version < (4, 4) else {})
+
+
+def _data_directory(container: Container) -> str | None:
+    command = Command(["mongod", *container.argv])
+    return None if re.search(r"--config| -f", " ".join(command.arguments)) else command.option("--dbpath") or "/data/db"
+
+
+def _key_file(server: Container) -> Iterator[Mistake]:
+    """The files of a Secret belong to root, and the entrypoint runs the server as another user."""
+    path = Command(["mongod", *server.argv]).option("--keyFile") if server_of(server) else ""
+    mount = server.mount_of(path) if path else None
+    source = (mount.volume.get("secret") or mount.volume.get("configMap")) if mount else None
+    if mount is None or not source or any("mode" in item for item in source.get("items") or []):
+        return
+    mode, context = source.get("defaultMode", 0o644), server.pod.spec.get("securityContext") or {}
+    user = (context | (server.spec.get("securityContext") or {})).get("runAsUser")
+    if mode & 0o037:
+        problem = f"has the mode {mode:04o}, which mongod refuses as too open"
+    elif not mode & 0o040 and "fsGroup" not in context and (user or not value_at(server.spec, "command")):
+        problem = "can be read only by root, and mongod runs as another user"
+    else:
+        return
+    yield Mistake(MEMBERS, "key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY)
+
+
+def _sidecar(server: Container) -> Iterator[Mistake]:
+    for sidecar in (other for other in server.pod.containers if other.repository == SIDECAR and not server.is_init):
+        if server.version >= (5, 1):
+            message = f"its driver sends OP_QUERY, which {server.image} refuses, so it never initiates the replica set"
+            remedy = "remove the sidecar, and run rs.initiate() from a Job or use an operator"
+            yield Mistake(VERSIONS, "old-driver", sidecar.location / "image", message, remedy)
+        if (rules := granted_rules(server.pod)) is not None and not allows(rules, "list", "pods"):
+            message = "it lists pods to find the members, and no manifest allows its service account to do that"
+            remedy = "bind a Role with the verb list on pods to the pod's service account"
+            yield Mistake(FORBIDDEN, "missing-permission:list,pods", sidecar.location / "name", message, remedy)
+
+
+_SERVER = Server(
+    programs=("mongod",),
+    data_directory=_data_directory,
+    image_volume=lambda _: "/data/db",
+    entrypoint_variables=r"MONGO_INITDB_\w+",
+    entrypoint_note=f"; mongod then runs as user 999, so if it has a key file, {COPY_KEY}",
+    config_files={r"mongo(d|db)?\.conf": "add --config {path} to args"},
+    replication="replSet|--config| -f|shardsvr",
+)
+LINT_RULES = [
+    LintRules(
+        programs=PROGRAMS,
+        images=(
+            Image(
+                repositories=("mongo",),
+                programs=PROGRAMS,
+                lacks=_lacks,
+                variables="MONGO_(MAJOR|VERSION|PACKAGE|REPO)",
+                server=_SERVER,
+                rules=(_key_file, _sidecar),
+            ),
+        ),
+        dumps=(Dump(programs=("mongodump",), output=("-o", "--out", "--archive")),),
+    )
+]

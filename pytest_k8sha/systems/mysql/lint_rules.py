@@ -1,0 +1,99 @@
+"""What ``k8sha lint`` knows of the official images of MySQL and MariaDB, their dumps, and their replicas."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.lint.stateful.mistakes import REPLICATION, VERSIONS, Mistake
+from pytest_k8sha.lint.stateful.servers import has_unseen_init_scripts
+from pytest_k8sha.lint.stateful.systems import Dump, Image, LintRules, Server, server_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.lint.stateful.pods import Container
+
+RENAMED = {"mysql": "mariadb", "mysqladmin": "mariadb-admin", "mysqldump": "mariadb-dump", "mysqld": "mariadbd"}
+"""The names that MariaDB's image has dropped since 11.0."""
+PROGRAMS = (*RENAMED, *RENAMED.values())
+OLD_XTRABACKUP = re.compile(r"google.samples/xtrabackup:1\.0|percona/percona-xtrabackup:2\.")
+
+
+def _mysql_lacks(container: Container) -> dict[str, str]:
+    is_oracle = container.version >= (8, 0, 30) or (5, 7, 39) <= container.version < (8,)
+    return {"hostname": "$HOSTNAME"} if is_oracle and not re.search("debian|bookworm", container.tag) else {}
+
+
+def _data_directory(server: Container) -> str | None:
+    has_unseen_options = any(mount.path.startswith("/etc/my") for mount in server.unseen_mounts)
+    return None if "datadir" in server.pod.text or has_unseen_options else "/var/lib/mysql"
+
+
+def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
+    line = " ".join(argv)
+    if re.search(r"--defaults-|--no-data| -d\b", line):
+        return
+    if not re.search(r"--single-transaction|--lock-all-tables|--(master|source)-data| -x\b", line):
+        message = "without --single-transaction, the dump blocks writes to each database or is not consistent"
+        yield "no-single-transaction", message, "add --single-transaction"
+    if not re.search(r"routines| -[A-Z]*R", line):
+        yield "no-routines", "by default, the dump omits stored routines and events", "add --routines --events"
+
+
+def _replicas(server: Container) -> Iterator[Mistake]:
+    if not server_of(server):
+        return
+    pod, is_mysql_8 = server.pod, server.repository == "mysql" and server.version >= (8,)
+    for tool in (other for other in pod.containers if is_mysql_8 and OLD_XTRABACKUP.search(other.image)):
+        message = f"{tool.image} has XtraBackup 2, which cannot copy {server.image}"
+        remedy = "use the XtraBackup of the server's release series, or the clone plugin"
+        yield Mistake(VERSIONS, "old-xtrabackup", tool.location / "image", message, remedy)
+    for script in (script for container in pod.containers for script in container.scripts):
+        for command in script.commands:
+            if not (source := re.search(r"(MASTER|SOURCE)_HOST *=", " ".join(command.arguments).upper())):
+                continue
+            is_secure = re.search(r"(?i)_PUBLIC_KEY|(MASTER|SOURCE)_SSL|native.password", pod.text + pod.scope.job_text)
+            if is_mysql_8 and not (is_secure or has_unseen_init_scripts(server) or server.unseen_mounts):
+                message = "without TLS or the source's public key, caching_sha2_password refuses the replica's login"
+                remedy = f"add GET_{source[1]}_PUBLIC_KEY=1 to the statement"
+                yield Mistake(REPLICATION, "no-public-key", script.at(command), message, remedy)
+            tests_file = any({"-f", "-e"} & {*test.argv} for test in script.runs("[", "[["))
+            if command.blocks and tests_file and len(re.findall(r"(?i)START (?:SLAVE|REPLICA)", pod.text)) == 1:
+                yield from _not_resumed(server)
+
+
+def _not_resumed(server: Container) -> Iterator[Mistake]:
+    for file in (file for container in server.pod.containers for file in container.files):
+        if match := re.search(r"(?im)^ *(skip.(?:slave|replica).start) *(= *(on|1|true) *)?$", file.code):
+            at = file.location.at_line(file.code.count("\n", 0, match.start()))
+            message = f"{match[1]} stops replication at each restart, and {server.pod.name} starts it only once"
+            yield Mistake(REPLICATION, "not-resumed", at, message, f"remove {match[1]}")
+
+
+_SERVER = Server(
+    programs=("mysqld", "mariadbd"),
+    data_directory=_data_directory,
+    image_volume=lambda _: "/var/lib/mysql",
+    entrypoint_variables="(MYSQL|MARIADB)_(ROOT_PASSWORD|DATABASE|USER|PASSWORD|ALLOW_EMPTY_(ROOT_)?PASSWORD)(_FILE)?",
+    config_files={r"(my|mysqld|server|custom)\.cnf": "mount the file in /etc/mysql/conf.d"},
+    config_paths=("/etc/mysql", "/etc/my.cnf", "/etc/my.cnf.d", "/usr/etc"),
+    replication="server.id|wsrep|replica|(master|source)_host|ndb",
+)
+_IMAGE = Image(
+    repositories=(), programs=PROGRAMS, variables=r"M\w+_(MAJOR|VERSION)", server=_SERVER, rules=(_replicas,)
+)
+_IMAGES = (
+    replace(_IMAGE, repositories=("mysql",), programs=(*RENAMED,), lacks=_mysql_lacks),
+    replace(
+        _IMAGE, repositories=("mariadb",), lacks=lambda c: RENAMED if c.version >= (11,) and "ubi" not in c.tag else {}
+    ),
+)
+_DUMP = Dump(
+    programs=("mysqldump", "mariadb-dump"),
+    output=("-r", "--result-file"),
+    host=("-h", "--host", "$MYSQL_HOST"),
+    advice=_advice,
+)
+LINT_RULES = [LintRules(programs=PROGRAMS, images=_IMAGES, dumps=(_DUMP,))]

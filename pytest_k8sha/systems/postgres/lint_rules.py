@@ -1,0 +1,93 @@
+"""What ``k8sha lint`` knows of PostgreSQL's official image and programs, and its rules for streaming replicas."""
+
+from __future__ import annotations
+
+import re
+from posixpath import join, normpath, relpath
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.lint.stateful.mistakes import DATA_DIRECTORY, REPLICATION, Mistake
+from pytest_k8sha.lint.stateful.pods import NEWEST
+from pytest_k8sha.lint.stateful.servers import INIT_SCRIPTS, has_unseen_init_scripts
+from pytest_k8sha.lint.stateful.systems import Dump, Image, LintRules, Server, base_lacks, server_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.lint.stateful.pods import Container
+    from pytest_k8sha.lint.stateful.shell import Command
+
+PROGRAMS = ("psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_basebackup", "pg_isready")
+HOME = "/var/lib/postgresql"
+
+
+def _data_directory(server: Container) -> str | None:
+    if re.search(r"data.directory| -D", server.text) or ("config_file" in server.text and server.unseen_mounts):
+        return None
+    major = server.version[0] if server.version else NEWEST
+    default = "" if major == NEWEST else f"{HOME}/{major}/docker" if major >= 18 else f"{HOME}/data"
+    return server.value("PGDATA", default)
+
+
+def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None:
+    """Returns the volume of a directory and its path within it, since containers may mount it at different paths."""
+    mount = container.mount_of(path) if path and "$" not in path else None
+    return (mount.name, normpath(join(mount.sub_path, relpath(path, mount.path)))) if mount and path else None
+
+
+def _replicas(server: Container) -> Iterator[Mistake]:
+    for init in server.pod.containers if server_of(server) else ():
+        for command in init.scripts[0].runs("pg_basebackup") if init.is_init and init.argv else ():
+            yield from _clone(server, init, command)
+
+
+def _clone(server: Container, init: Container, command: Command) -> Iterator[Mistake]:
+    script, pod, directory = init.scripts[0], server.pod, _data_directory(server)
+    at, target = script.at(command), script.resolve(command.option("-D", "--pgdata"))
+    copy, data = _on_volume(init, target), _on_volume(server, directory)
+    if copy and data and copy != data and not script.runs("mv", "cp", "rsync", "tar", "ln"):
+        message = f"pg_basebackup writes to {target}, but the server uses {directory} and starts as a new primary"
+        yield Mistake(DATA_DIRECTORY, "clone-not-used", at, message, "use the server's PGDATA throughout the script")
+    user = script.resolve(command.option("-U", "--username"))
+    names = {*re.findall(rf"user={re.escape(user)} password=\$\{{?(\w+)", script.text)}
+    names |= {*re.findall(r"^\$\{?(\w+)", command.assignments.get("PGPASSWORD", ""))}
+    if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
+        message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
+        yield Mistake(REPLICATION, "two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")
+    if not script.resolve(command.option("-h", "--host")).startswith(f"{pod.name}-0.") or has_unseen_init_scripts(
+        server
+    ):
+        return
+    text = f"{pod.text}\n{pod.scope.job_text}"
+    is_other_user = re.fullmatch(r"[\w-]+", user) and server.value("POSTGRES_USER", "postgres") not in {user, None}
+    if is_other_user and not re.search(r"(?i)create\s*(user|role)", text):
+        remedy = f"create it with REPLICATION, LOGIN and a password, from a script in {INIT_SCRIPTS}"
+        yield Mistake(REPLICATION, f"user-not-created:{user}", at, f"nothing creates the user {user}", remedy)
+    if not re.search(r"pg_hba|hba.file|HOST_AUTH_METHOD=.*\n\s*host", text):
+        message = "the image's pg_hba.conf allows no replication from other hosts, and nothing changes it"
+        remedy = "mount a pg_hba.conf with a line for the database replication, and pass -c hba_file=PATH"
+        yield Mistake(REPLICATION, "replication-not-allowed", at, message, remedy)
+
+
+_SERVER = Server(
+    programs=("postgres",),
+    data_directory=_data_directory,
+    image_volume=lambda container: f"{HOME}/data" if () < container.version < (18,) else HOME,
+    entrypoint_variables="POSTGRES_(PASSWORD|USER|DB|INITDB_ARGS|HOST_AUTH_METHOD)(_FILE)?",
+    config_files={
+        r"postgresql\.conf": "add -c config_file={path} to args, and set listen_addresses = '*' in the file",
+        r"pg_hba\.conf": "add -c hba_file={path} to args",
+    },
+    config_paths=("/usr/share/postgresql", "/usr/local/share/postgresql", HOME),
+    replication="basebackup|primary_conninfo|standby|subscription|citus",
+)
+_IMAGE = Image(
+    repositories=("postgres",),
+    programs=PROGRAMS,
+    lacks=lambda container: base_lacks(container, alpine_has_bash=True),
+    variables="PGDATA|PG_MAJOR|PG_VERSION",
+    server=_SERVER,
+    rules=(_replicas,),
+)
+_DUMP = Dump(programs=("pg_dump", "pg_dumpall"), output=("-f", "--file"), host=("-h", "--host", "$PGHOST"))
+LINT_RULES = [LintRules(programs=PROGRAMS, images=(_IMAGE,), dumps=(_DUMP,))]

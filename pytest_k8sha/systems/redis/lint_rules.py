@@ -1,0 +1,37 @@
+"""What ``k8sha lint`` knows of the official images of Redis and Valkey."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.lint.stateful.systems import Dump, Image, LintRules, Server, base_lacks
+
+if TYPE_CHECKING:
+    from pytest_k8sha.lint.stateful.pods import Container
+
+REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
+
+
+def _data_directory(container: Container) -> str | None:
+    """The server saves to its working directory, unless an option or a configuration file names another."""
+    is_default = not re.search(r"\bdir\b|\.conf|sentinel", container.text) and not container.unseen_mounts
+    return container.spec.get("workingDir", "/data") if is_default else None
+
+
+_SERVER = Server(
+    programs=(REDIS[0], VALKEY[0]),
+    data_directory=_data_directory,
+    config_files={r"(redis|valkey)\.conf": "pass {path} as the first argument of the server"},
+    replication=r"replicaof|slaveof|cluster|sentinel|\.conf",
+)
+LINT_RULES = [
+    LintRules(
+        programs=(*REDIS, *VALKEY),
+        images=tuple(
+            Image(repositories=(name,), programs=programs, lacks=base_lacks, variables=r"\w+_VERSION", server=_SERVER)
+            for name, programs in {"redis": REDIS, "valkey/valkey": (*REDIS, *VALKEY)}.items()
+        ),
+        dumps=(Dump(programs=(REDIS[1], VALKEY[1]), output=("--rdb",), only_with_output=True, host=("-h",)),),
+    )
+]

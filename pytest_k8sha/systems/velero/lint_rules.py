@@ -1,0 +1,74 @@
+"""The rules of ``k8sha lint`` for the selectors and hooks of Velero's Schedules."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kube.objects import labels_of, value_at
+from pytest_k8sha.kube.selectors import selects, text
+from pytest_k8sha.lint.stateful.backups import script_mistakes
+from pytest_k8sha.lint.stateful.mistakes import INCOMPLETE_BACKUP, Location, Mistake
+from pytest_k8sha.lint.stateful.pods import script_of
+from pytest_k8sha.lint.stateful.systems import LintRules
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.lint.stateful.pods import Pod, Scope
+    from pytest_k8sha.workloads.objects import Object
+
+
+def _pods(scope: Scope, *filters: Object) -> list[Pod]:
+    """Returns the pods in the namespaces that all filters include."""
+
+    def includes(entry: Object, namespace: str) -> bool:
+        included = any(fnmatchcase(namespace, pattern) for pattern in entry.get("includedNamespaces") or ["*"])
+        return included and not any(
+            fnmatchcase(namespace, pattern) for pattern in entry.get("excludedNamespaces") or []
+        )
+
+    return [pod for pod in scope.pods if not pod.is_job and all(includes(entry, pod.namespace) for entry in filters)]
+
+
+def _schedule(schedule: Object, scope: Scope) -> Iterator[Mistake]:
+    template, at = value_at(schedule, "spec.template") or {}, Location(schedule, ("spec", "template"))
+    if selector := template.get("labelSelector"):
+        pods = _pods(scope, template)
+        claims = [volume for pod in pods for volume in pod.volumes.values() if "persistentVolumeClaim" in volume]
+        objects = [*(pod.owner for pod in pods), *scope.objects("", "PersistentVolumeClaim")]
+        objects += [volume["persistentVolumeClaim"] for volume in claims]
+        if claims and not any(
+            selects(selector, labels) for labels in [*map(labels_of, objects), *(pod.labels for pod in pods)]
+        ):
+            message = (
+                f"it backs up only objects with {text(selector)}, and no workload or claim in the manifests has that"
+            )
+            remedy = "remove the selector, or label every object that the backup needs"
+            yield Mistake(INCOMPLETE_BACKUP, "selects-no-data", at / "labelSelector", message, remedy)
+    for index, resource in enumerate(value_at(template, "hooks.resources") or []):
+        selector = resource.get("labelSelector")
+        pods = [pod for pod in _pods(scope, template, resource) if selector and selects(selector, pod.labels)]
+        for phase in ("pre", "post"):
+            for number, hook in enumerate(resource.get(phase) or []):
+                location = at / "hooks" / "resources" / index / phase / number / "exec"
+                if argv := value_at(hook, "exec.command"):
+                    yield from script_mistakes(
+                        script_of(argv, [location / "command" / i for i in range(len(argv))], "hook")
+                    )
+                name = value_at(hook, "exec.container")
+                names = sorted(
+                    {container.name for pod in pods for container in pod.containers if not container.is_init}
+                )
+                if name and names and name not in names:
+                    message = f"the pods that the hook selects have no container {name}"
+                    yield Mistake(
+                        INCOMPLETE_BACKUP,
+                        "unknown-container",
+                        location / "container",
+                        message,
+                        f"write one of {', '.join(names)}",
+                    )
+
+
+LINT_RULES = [LintRules(objects={("velero.io", "Schedule"): _schedule})]
