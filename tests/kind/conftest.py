@@ -85,14 +85,6 @@ def postgres_image(engine: Engine) -> str:
 
 
 @pytest.fixture(scope="session")
-def good_database(kind_cluster: Cluster, postgres_image: str) -> Iterator[Cluster]:
-    """The shared cluster, on which a PostgreSQL is being made; `stateful_rig.ready` waits for it."""
-    stateful_rig.begin(kind_cluster, [stateful_rig.GOOD], postgres_image)
-    yield kind_cluster
-    stateful_rig.clear(kind_cluster, [stateful_rig.GOOD])
-
-
-@pytest.fixture(scope="session")
 def matrix(request: pytest.FixtureRequest) -> Matrix:
     """This folder's share of the detection matrix; shown at the end."""
     return request.config.stash.setdefault(MATRIX, Matrix())

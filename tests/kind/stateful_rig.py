@@ -14,17 +14,18 @@ from pytest_k8sha import _process
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
+from pytest_k8sha.databases.operators import await_primary
 from pytest_k8sha.errors import K8shaError
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
-from pytest_k8sha.systems.postgres.database import Postgres, PostgresPlug
-from tests.kind import kind_clusters, serving_rig
+from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase, PostgresPlug
+from tests.kind import serving_rig
+from tests.kind.database_trials import Trials
 from tests.kind.serving_rig import SHOP, moved
 
 ROOT = Path(__file__).parents[2]
-MUTANTS = mutants.load([POSTGRES_SYSTEM.fixtures / "mutants" / "stateful"])
-GOOD = Mutant(title="as it should be", checks=["AVL-ALL-000"], name=f"{SHOP}-postgres")
+MUTANTS = mutants.load([POSTGRES_SYSTEM.fixtures / "mutants" / suite for suite in ("stateful", "trials")])
 
 
 def postgres_image() -> str:
@@ -59,19 +60,12 @@ def ready(cluster: Cluster, wanted: Iterable[Mutant]) -> None:
             eventually(partial(secured, one), what=what, timeout=120, interval=0.5)
 
 
-def secured(database: Postgres) -> bool:
+def secured(database: PostgresDatabase) -> bool:
     """Whether a replica is waited for; that nobody leads, or can be asked, means not yet."""
     try:
-        return database.guarded()
+        return database.is_synchronous()
     except K8shaError as error:
         raise AssertionError(str(error)) from error
-
-
-def clear(cluster: Cluster, wanted: Iterable[Mutant]) -> None:
-    """Removes the set-ups; on a cluster that is kept for quick turns they stay as well."""
-    if kind_clusters.KEPT not in os.environ:
-        for mutant in wanted:
-            cluster.delete_namespace(str(mutant.name), wait=False)
 
 
 def system(cluster: Cluster, space: str) -> Postgres:
@@ -79,3 +73,20 @@ def system(cluster: Cluster, space: str) -> Postgres:
     (found,) = PostgresPlug().find(cluster, [space])
     assert isinstance(found, Postgres)
     return found
+
+
+def leftover_tables(database: PostgresDatabase) -> list[str]:
+    """Returns the test tables on the primary."""
+    with database.sql(await_primary(database, 60)) as sql:
+        return [name for (name,) in sql("SELECT tablename FROM pg_tables WHERE tablename ~ '^k8sha_'")]
+
+
+def assert_detected(trials: Trials, mutant: Mutant) -> None:
+    """Asserts that each check of the mutant fails, and that the failed findings say what the mutant expects."""
+    name = str(mutant.name)
+    for check in mutant.checks:
+        verdict, text = trials.verdict(check, name)
+        assert verdict == "failed", text
+    failed = [f for check in mutant.checks for f in trials.findings(check, name) if str(f.verdict) == "failed"]
+    text = serving_rig.told(failed).replace(f" {name}/", f" {SHOP}/")
+    assert [words for words in mutant.says if words not in text] == [], text

@@ -33,6 +33,18 @@ assumed:
     text: [= "cnpg.io", /hibernation]
     at: pkg/utils/labels_annotations.go
     says: the annotation that stops all instances of a Cluster
+  failover_delay:
+    is: failoverDelay
+    at: api/v1/cluster_types.go
+    says: the seconds for which the operator waits before it replaces an unhealthy primary
+  isolation_check:
+    is: isolationCheck
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/docs/src/instance_manager.md
+    says: since 1.27, and by default, a primary that reaches neither the API server nor another instance fails its liveness probe
+  lease:
+    is: leaseDurationSeconds
+    at: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534dbe0854495b863bbc1b7651f74d310916/docs/src/failover.md
+    says: a replica waits for the primary's Lease before it is promoted, by default for 15 seconds; the Lease does not stop the old primary
 not_judged:
 - the content of the object store, and the ObjectStore of the Barman Cloud plugin
 - a replica cluster, in which no server accepts writes

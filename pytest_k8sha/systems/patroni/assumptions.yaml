@@ -22,6 +22,14 @@ assumed:
     is: [PATRONI_SUPERUSER_USERNAME, PATRONI_SUPERUSER_PASSWORD]
     at: kubernetes/patroni_k8s.yaml
     says: the variables by which `psql` logs in
+  dynamic_configuration:
+    is: patroni.dynamic.json
+    at: patroni/config.py
+    says: the copy of the cluster's configuration in the data directory
+  timeouts:
+    is: [ttl, loop_wait, retry_timeout]
+    at: patroni/config.py
+    says: the lifetime of the leader's lock, the interval of Patroni's loop, and how long it retries its store; by default 30, 10 and 10 seconds
 not_judged:
-- Patroni outside Kubernetes, and with other labels than those of its examples
+- Patroni outside Kubernetes
 - the data of Citus workers as a whole; the dump of the coordinator counts

@@ -17,11 +17,6 @@ assumed:
     is: pg_walfile_name
     at: https://github.com/postgres/postgres/blob/014f9f34d2527c14cdf4150863c053d2a117c1c7/src/backend/access/transam/xlogfuncs.c
     says: returns the name of a WAL file, which starts with the current timeline as eight hexadecimal digits
-  message:
-    is: pg_logical_emit_message
-    text: LogLogicalMessage
-    at: https://github.com/postgres/postgres/blob/14aec03502302eff6c67981d8fd121175c436ce9/src/backend/replication/logical/message.c
-    says: writes a WAL record that changes no data when a replica replays it
   synchronous:
     is: synchronous_standby_names
     at: https://github.com/postgres/postgres/blob/0038c1e2181b520a9307aae6587e110468072392/src/backend/replication/syncrep.c
@@ -34,6 +29,13 @@ assumed:
     is: EXIT_BADCONN
     at: https://github.com/postgres/postgres/blob/020794ee42a3413b416898e7931a8a3a5b43e9ab/src/bin/psql/common.c
     says: a non-interactive `psql` exits with this code when it loses its connection, and does not reconnect
+  chart_credentials:
+    is: [POSTGRES_POSTGRES_PASSWORD, POSTGRES_PASSWORD_FILE, POSTGRESQL_PORT_NUMBER]
+    at: https://github.com/bitnami/charts/blob/0068ed9dbe19b910c2941fcd313fdcc257e59f26/bitnami/postgresql/templates/read/statefulset.yaml
+    says: in Bitnami's chart, the superuser has a password of its own if `POSTGRES_USER` names an application's user, and each password may be in a file
 not_judged:
+- logical replication, and a standby cluster, in which no server accepts writes
+- values of `synchronous_commit` for other databases or roles; the test tables are in the database `postgres`
+- a clone in the same namespace whose pods have no operator's labels; its system identifier makes it a member
 - servers whose image has no shell or no `psql`
 - differences between releases; the sources were read at the linked commits, not at release tags

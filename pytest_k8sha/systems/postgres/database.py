@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.backup.databases.dump_restore import ScratchServer, Table
     from pytest_k8sha.backup.plan import ApplicationPlan
+    from pytest_k8sha.databases.engine import Replication
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.probes.writes import Outcome, Record
@@ -32,12 +33,14 @@ if TYPE_CHECKING:
 @dataclass(frozen=True)
 class Family:
     """How to recognize the pods of one operator. ``marks`` is the label selector of its instances, ``group`` the label
-    that holds the cluster name, and ``container`` the server's container (empty: the first one)."""
+    that holds the cluster name, and ``container`` the server's container (empty: the first one). ``explain`` adds the
+    operator's settings to what the server reports about its replication."""
 
     name: str
     marks: str
     group: str
     container: str = ""
+    explain: Callable[[PodDatabase, Replication], Replication] | None = None
 
 
 POSTGRES_FAMILIES: ExtensionPoint[Family] = ExtensionPoint("postgres_families")
@@ -136,6 +139,10 @@ class Postgres(PostgresDatabase):
 
     def container(self, member: str) -> str:  # noqa: ARG002 - the same for all members
         return self.server
+
+    def replication(self) -> Replication:
+        replication = super().replication()
+        return self.family.explain(self, replication) if self.family.explain else replication
 
     def _may_be_managed(self) -> bool:
         return True

@@ -4,8 +4,8 @@ from pytest_k8sha.suites.availability.database_leader_loss import FailoverRemedi
 
 STANDBY = "run two members or more, and let Patroni or an operator promote one automatically"
 SYNCHRONOUS = (
-    "replicate each write before it is acknowledged (Patroni: synchronous_mode; CloudNativePG: "
-    "spec.postgresql.synchronous), and set synchronous_commit to on"
+    "run three members, so that writes continue while one is down; when both replicas are streaming, set "
+    "synchronous_standby_names to 'ANY 1 (*)', or the equivalent of the operator, and synchronous_commit to on"
 )
 
 FAILOVER_REMEDIES = [FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS)]

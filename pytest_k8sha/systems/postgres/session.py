@@ -12,6 +12,8 @@ from pytest_k8sha.probes.stores import SqlRefused, SqlStore
 from pytest_k8sha.systems.postgres.psql import Psql
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from pytest_k8sha.databases.engine import Server
     from pytest_k8sha.probes.writes import Record
 
@@ -26,7 +28,8 @@ SELECT current_setting('synchronous_commit'), current_setting('synchronous_stand
 """``sync_state`` is NULL for a user who may not monitor the server."""
 
 _PATRONI = """
-SELECT coalesce(config ->> 'ttl', '30'), config ->> 'synchronous_mode', config ->> 'pause'
+SELECT coalesce(config ->> 'ttl', '30')::numeric, coalesce(config ->> 'loop_wait', '10')::numeric,
+coalesce(config ->> 'retry_timeout', '10')::numeric, config ->> 'synchronous_mode', config ->> 'pause'
 FROM (SELECT pg_read_file('patroni.dynamic.json', 0, 1000000, true)::json AS config) file WHERE config IS NOT NULL
 """
 """Patroni keeps a copy of the cluster's configuration in the data directory. Only these keys leave the server."""
@@ -38,6 +41,7 @@ current_setting('recovery_min_apply_delay', true)
 """
 
 _WAITS_FOR_REPLICA = frozenset({"on", "remote_write", "remote_apply"})
+_FALSE = frozenset({"false", "off", "no", "0"})
 
 
 class PostgresSession:
@@ -70,8 +74,8 @@ class PostgresSession:
             loss_remedy="set synchronous_commit to on" if names and not waits else "",
         )
         with suppress(SqlRefused):  # only a superuser may read the file
-            for ttl, synchronous_mode, pause in self._sql(_PATRONI):
-                return _with_patroni(replication, ttl, synchronous_mode or "false", is_paused=pause == "true")
+            for config in self._sql(_PATRONI):
+                return with_patroni(replication, config)
         return replication
 
     def create(self, table: str) -> None:
@@ -110,10 +114,24 @@ class PostgresSession:
         self._sql.close()
 
 
-def _with_patroni(replication: Replication, ttl: str, synchronous_mode: str, *, is_paused: bool) -> Replication:
-    """Patroni replaces a primary whose lock has expired after ``ttl`` seconds, unless it is paused."""
-    setting = f"{replication.setting}; Patroni: synchronous_mode = {synchronous_mode}, ttl = {ttl}"
-    if is_paused:
+def with_patroni(replication: Replication, config: Sequence[str]) -> Replication:
+    """Adds what a row of `_PATRONI` says. Patroni replaces a primary whose lock has expired after ``ttl`` seconds."""
+    ttl, loop_wait, retry_timeout = map(float, config[:3])
+    mode, pause = (value.lower() if value.lower() not in _FALSE else "" for value in config[3:])
+    setting = f"{replication.setting}; Patroni: synchronous_mode = {mode or 'false'}, ttl = {ttl:g}"
+    if pause:
         remedy = "end Patroni's maintenance mode with `patronictl resume`"
         return replace(replication, setting=f"{setting}, pause = true", failover=False, outage_remedy=remedy)
-    return replace(replication, setting=setting, failover=True, detection=float(ttl) if ttl.isdigit() else None)
+    remedies = [] if mode else ["set synchronous_mode to true with `patronictl edit-config`"]
+    if (required := loop_wait + 2 * retry_timeout) > ttl:
+        setting += f", retry_timeout = {retry_timeout:g}"
+        remedies.append(f"raise ttl to {required:g}, so that a primary steps down before its lock expires")
+    return replace(
+        replication,
+        setting=setting,
+        failover=True,
+        detection=ttl,
+        outage_remedy="run three members, and lower ttl and wal_sender_timeout with `patronictl edit-config`; ttl must "
+        "stay at least loop_wait + 2 * retry_timeout",
+        loss_remedy="; ".join(filter(None, [*remedies, replication.loss_remedy])),
+    )

@@ -1,0 +1,67 @@
+"""The settings of a CloudNativePG Cluster that decide how long a failover takes, and what it can lose."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.errors import K8shaError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.databases.engine import Replication
+    from pytest_k8sha.databases.pod_database import PodDatabase
+    from pytest_k8sha.kube.resources import Object
+
+DEFAULT_LEASE = 15
+"""Seconds for which a replica waits for the Lease of a primary that has not released it."""
+
+OUTAGE_REMEDY = (
+    "run three instances, and shorten spec.failoverDelay and spec.probes.readiness; the operator does not replace a "
+    "primary whose pod is ready, so alert on a synchronous primary that reaches no replica, and switch over with "
+    "`kubectl cnpg promote`"
+)
+
+SYNCHRONOUS = (
+    "set spec.instances to at least 3, and when all are ready, spec.postgresql.synchronous to {method: any, number: 1}"
+)
+
+
+def explain(database: PodDatabase, replication: Replication) -> Replication:
+    """Adds the settings of the database's Cluster. Returns ``replication`` unchanged if that cannot be read."""
+    try:
+        cluster = database.cluster.resource("postgresql.cnpg.io/v1", "Cluster").get(database.name, database.namespace)
+    except K8shaError:
+        return replication
+    return with_settings(replication, cluster["spec"])
+
+
+def with_settings(replication: Replication, spec: Object) -> Replication:
+    """A primary is replaced after it has failed a probe, the failover delay has passed, and its Lease has expired."""
+    probes, synchronous = spec.get("probes") or {}, (spec.get("postgresql") or {}).get("synchronous") or {}
+    liveness, delay = probes.get("liveness") or {}, spec.get("failoverDelay", 0)
+    settings, remedies = [f"failoverDelay = {delay}"], [replication.loss_remedy]
+    if synchronous.get("dataDurability") == "preferred":
+        settings.append("dataDurability = preferred")
+        remedies.append("with at least 3 instances, set spec.postgresql.synchronous.dataDurability to required")
+    elif not synchronous and not spec.get("minSyncReplicas"):
+        remedies.append(SYNCHRONOUS)
+    if (liveness.get("isolationCheck") or {}).get("enabled") is False:
+        settings.append("isolationCheck.enabled = false")
+        remedies.append("set spec.probes.liveness.isolationCheck.enabled to true")
+    failure = max(
+        _duration(probes.get("readiness") or {}, 30), _duration(liveness, spec.get("livenessProbeTimeout", 30))
+    )
+    return replace(
+        replication,
+        setting=f"{replication.setting}; CloudNativePG: {', '.join(settings)}",
+        failover=True,
+        detection=failure + delay + (spec.get("primaryLease") or {}).get("leaseDurationSeconds", DEFAULT_LEASE),
+        outage_remedy=OUTAGE_REMEDY,
+        loss_remedy="; ".join(filter(None, remedies)),
+    )
+
+
+def _duration(probe: Object, default: float) -> float:
+    """Returns the seconds until a probe counts as failed. ``default`` applies to a probe without settings."""
+    period = probe.get("periodSeconds", 10)
+    return float(period * probe["failureThreshold"] if "failureThreshold" in probe else max(default, 3 * period))
