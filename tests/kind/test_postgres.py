@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -66,6 +67,19 @@ class TestFaults:
             synchronous = partial(stateful_rig.secured, database(trials, PATRONI))
             eventually(synchronous, what="Patroni has chosen a synchronous replica", timeout=120)
             yield trials
+
+    def test_two_pods_with_the_primary_label_are_not_two_primaries(self, trials: Trials) -> None:
+        """A primary that cannot reach the API server steps down, but cannot remove its label. Users of Zalando's
+        operator reported that as a split brain (https://github.com/zalando/postgres-operator/issues/2854).
+
+        It comes first, because it watches the only run of AVL-DBS-010.
+        """
+        pods, labelled = trials.cluster.resource("v1", "Pod"), 0
+        with ThreadPoolExecutor(1) as pool:
+            codes = pool.submit(trials.codes, "AVL-DBS-010", str(PATRONI.name))
+            while not wait([codes], timeout=0.5).done:
+                labelled = max(labelled, len(pods.list(str(PATRONI.name), labels="role=master")))
+        assert (labelled, codes.result()) == (2, set()), trials.verdict("AVL-DBS-010", str(PATRONI.name))[1]
 
     @pytest.mark.parametrize(
         ("check", "setup"),
