@@ -114,11 +114,16 @@ class ObjectStorePlan(Part):
     encrypted: bool = Field(default=True, description="require default encryption (off by default for a folder)")
     versioned: bool = Field(default=True, description="require versioning (off by default for a folder)")
     locked: bool = Field(default=False, description="require an object lock on new objects for the `retention` period")
+    compliance_mode: bool = Field(
+        default=False, description="with `locked`: reject GOVERNANCE mode, which a privileged user can bypass"
+    )
 
     @model_validator(mode="after")
     def _one_place(self) -> Self:
         if bool(self.bucket) == bool(self.folder):
             raise ValueError("set exactly one of `bucket` and `folder`")
+        if self.compliance_mode and not self.locked:
+            raise ValueError("`compliance_mode` needs `locked: true`")
         if self.folder:  # a file system does not say whether it encrypts or keeps versions
             for name in {"encrypted", "versioned"} - self.model_fields_set:
                 object.__setattr__(self, name, False)

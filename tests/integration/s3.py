@@ -1,12 +1,15 @@
-"""An S3 service in this process: real HTTP, real boto3, no account."""
+"""S3 services for tests: moto in this process, or a real MinIO."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from urllib.request import Request, urlopen
 
-KEYS = {"aws_access_key_id": "test", "aws_secret_access_key": "test"}
+from tests.minio_server import minio_server
+
+KEYS = {"aws_access_key_id": "test", "aws_secret_access_key": "test-secret"}
 REGION = "eu-central-1"
 
 
@@ -26,6 +29,15 @@ def service() -> Iterator[str]:
         yield f"http://{host}:{port}"
     finally:
         server.stop()
+
+
+@contextmanager
+def minio(folder: Path, host: str = "127.0.0.1") -> Iterator[str]:
+    """Like `service`, with a real MinIO that keeps its data in ``folder``. Skips the test if there is none."""
+    access_key, secret_key = KEYS.values()
+    with minio_server(folder, host=host, region=REGION, access_key=access_key, secret_key=secret_key) as server:
+        _make_buckets(server.url)
+        yield server.url
 
 
 def _make_buckets(url: str) -> None:

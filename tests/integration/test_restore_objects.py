@@ -1,8 +1,11 @@
-"""S3 as boto3 speaks it: what a bucket tells, and what it refuses."""
+"""The object store checks against moto and against a real MinIO."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from datetime import timedelta
 
 import pytest
 
@@ -10,15 +13,16 @@ from pytest_k8sha import _clock
 from pytest_k8sha.backup.plan import ObjectStorePlan
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.model import Verdict, nonce
 from pytest_k8sha.systems.s3 import checks as object_store
 from pytest_k8sha.systems.s3.bucket import S3
-from tests.integration.s3 import KEYS, REGION, service
+from tests.integration.s3 import KEYS, REGION, minio, service
 
 
-@pytest.fixture(scope="module")
-def s3() -> Iterator[str]:
-    with pytest.MonkeyPatch.context() as patch, service() as url:
+@pytest.fixture(scope="module", params=["moto", "minio"])
+def s3(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    server = service() if request.param == "moto" else minio(tmp_path_factory.mktemp("minio"))
+    with pytest.MonkeyPatch.context() as patch, server as url:
         for name, value in KEYS.items():
             patch.setenv(name.upper(), value)
         yield url
@@ -50,8 +54,8 @@ def test_long_listings_are_read_to_their_end(s3: str) -> None:
     import boto3
 
     client = boto3.client("s3", endpoint_url=s3, region_name=REGION, **KEYS)
-    for number in range(1050):
-        client.put_object(Bucket="bare", Key=f"many/{number:04}", Body=b"x")
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda number: client.put_object(Bucket="bare", Key=f"many/{number:04}", Body=b"x"), range(1050)))
     client.close()
     assert len(S3(plan(s3, "bare", prefix="many/")).items()) == 1050
 
@@ -66,9 +70,12 @@ def test_a_bucket_that_is_not_there_or_closed_is_not_judged(s3: str) -> None:
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
-def test_a_bucket_without_rights_is_not_judged(s3: str) -> None:
+def test_a_bucket_without_rights_is_not_judged(s3: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The service answers 403: that is neither an empty bucket nor a good one."""
     from moto.core import set_initial_no_auth_action_count
+
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "nobody")
+    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)  # it keeps the credentials that it read first
 
     @set_initial_no_auth_action_count(0)
     def refused() -> str:
@@ -79,3 +86,53 @@ def test_a_bucket_without_rights_is_not_judged(s3: str) -> None:
         return stocks[0].problem
 
     assert "InvalidAccessKeyId" in refused() or "AccessDenied" in refused()
+
+
+NO_LOCK = ("", 0)
+
+
+@pytest.mark.parametrize(
+    ("default", "own", "options", "verdict", "says"),
+    [
+        (("COMPLIANCE", 30), None, {}, Verdict.PASSED, "locked in COMPLIANCE mode for 30.0 days"),
+        (("COMPLIANCE", 30), ("COMPLIANCE", 1), {}, Verdict.FAILED, "locked in COMPLIANCE mode for 1.0 days"),
+        (("COMPLIANCE", 30), NO_LOCK, {}, Verdict.FAILED, "dump is not locked"),
+        (None, ("COMPLIANCE", 30), {}, Verdict.PASSED, "the newest backup has its own"),
+        (None, None, {}, Verdict.FAILED, "dump is not locked"),
+        (("GOVERNANCE", 30), None, {}, Verdict.PASSED, "s3:BypassGovernanceRetention"),
+        (("GOVERNANCE", 30), None, {"compliance_mode": True}, Verdict.FAILED, "s3:BypassGovernanceRetention"),
+        (("COMPLIANCE", 30), ("GOVERNANCE", 30), {"compliance_mode": True}, Verdict.FAILED, "GOVERNANCE mode:"),
+    ],
+)
+def test_the_lock_of_the_newest_backup(
+    s3: str,
+    default: tuple[str, int] | None,
+    own: tuple[str, int] | None,
+    options: dict[str, bool],
+    verdict: Verdict,
+    says: str,
+    request: pytest.FixtureRequest,
+) -> None:
+    """An upload can override the bucket's default, and `NO_LOCK` is uploaded before the default is set."""
+    import boto3
+
+    if request.node.callspec.params["s3"] == "moto" and says == "dump is not locked":
+        verdict, says = Verdict.INCONCLUSIVE if default else verdict, "does not support get_object_retention"
+    name, upload = nonce("locks"), {"Key": "dump", "Body": b"x" * 2000, "ChecksumAlgorithm": "CRC32"}
+    with closing(boto3.client("s3", endpoint_url=s3, region_name=REGION, **KEYS)) as client:
+        place = {"LocationConstraint": REGION}
+        client.create_bucket(Bucket=name, CreateBucketConfiguration=place, ObjectLockEnabledForBucket=True)
+        if own == NO_LOCK:
+            client.put_object(Bucket=name, **upload)
+        if default:
+            rule = {"DefaultRetention": {"Mode": default[0], "Days": default[1]}}
+            client.put_object_lock_configuration(
+                Bucket=name, ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": rule}
+            )
+        if own != NO_LOCK:
+            lock = own and {"ObjectLockMode": own[0], "ObjectLockRetainUntilDate": _clock.wall() + timedelta(own[1])}
+            client.put_object(Bucket=name, **upload, **(lock or {}))
+    judge = Judge()
+    object_store.protected(judge, object_store.look([plan(s3, name, encrypted=False, **options)]))
+    seen = "\n".join(finding.seen for finding in judge.findings)
+    assert (judge.conclude()[0], says in seen) == (verdict, True), seen

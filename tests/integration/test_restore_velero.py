@@ -24,6 +24,7 @@ from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
+from pytest_k8sha.kube.objects import is_being_deleted
 from pytest_k8sha.model import Run, Verdict, nonce
 from pytest_k8sha.providers.local.provider import LocalProvider
 from pytest_k8sha.safety import hash_chain
@@ -84,7 +85,7 @@ def cellar(velero: Velero) -> None:
     """The cellar, and a backup of it with a snapshot of its disk."""
     import boto3
 
-    disks = boto3.client("ec2", endpoint_url=velero.store.endpoint, region_name=s3.REGION, **s3.KEYS)
+    disks = boto3.client("ec2", endpoint_url=os.environ["AWS_ENDPOINT_URL_EC2"], region_name=s3.REGION, **s3.KEYS)
     volume = disks.create_volume(AvailabilityZone=f"{s3.REGION}a", Size=1)["VolumeId"]
     disks.close()
     cluster = velero.cluster
@@ -97,8 +98,10 @@ def cellar(velero: Velero) -> None:
     velero.back_up("cellar", includedNamespaces=["cellar"], volumeSnapshotLocations=["disks"])
 
 
-@pytest.fixture(scope="module")
-def velero(local_cluster: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Velero]:
+@pytest.fixture(scope="module", params=["moto", "minio"])
+def velero(
+    request: pytest.FixtureRequest, local_cluster: Any, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Velero]:
     """A backup ``good`` of the vault, as its schedule makes one, with what belongs to no namespace."""
     folder = tmp_path_factory.mktemp("velero")
     cluster = Cluster(local_cluster.state, LocalProvider(), run=Run("r-velero", "test", 2**31), private=folder)
@@ -107,9 +110,15 @@ def velero(local_cluster: Any, tmp_path_factory: pytest.TempPathFactory) -> Iter
         one["metadata"].pop("finalizers", None)  # nobody here takes it off
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("K8SHA_STATE", str(local_cluster.settings.state))
+        for kind in (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition")):
+            eventually(
+                lambda kind=kind: not any(map(is_being_deleted, cluster.resource(*kind).list())),  # type: ignore[misc]
+                what=f"each {kind[1]} of the previous set-up is gone",
+                timeout=120,
+            )
         cluster.apply([*vault, FIRST])
         try:
-            with velero_rig.running(cluster, folder) as found:
+            with velero_rig.running(cluster, folder, minio=request.param == "minio") as found:
                 found.apply([NIGHTLY])
                 spec = {"includedNamespaces": ["vault"], "includedClusterScopedResources": CLUSTER, "ttl": "720h0m0s"}
                 said = found.back_up("good", {"velero.io/schedule-name": "nightly"}, **spec)
@@ -316,7 +325,7 @@ def test_what_was_changed_in_the_store_is_seen(velero: Velero, tmp_path: Path) -
     """Between the backup and its restore: a whole archive of something else, and one that was cut."""
     import boto3
 
-    bucket, writer = opened(velero.store), boto3.client("s3", endpoint_url=velero.store.endpoint, **s3.KEYS)
+    bucket, writer = opened(velero.store), boto3.client("s3", s3.REGION, endpoint_url=velero.store.endpoint, **s3.KEYS)
     for item in bucket.items():
         if "/backups/good/" in item.key:
             content = cut = bucket.get(item.key)

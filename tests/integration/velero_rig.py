@@ -6,7 +6,7 @@ import inspect
 import os
 import runpy
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -138,16 +138,20 @@ class Velero:
 
 
 @contextmanager
-def running(cluster: Cluster, folder: Path, *, host: str = "127.0.0.1") -> Iterator[Velero]:
+def running(cluster: Cluster, folder: Path, *, host: str = "127.0.0.1", minio: bool = False) -> Iterator[Velero]:
     """Velero at work on ``cluster``, its backups in the bucket ``bare`` of a service that is reached at ``host``. Its
-    kinds go at the end. Skips the tests where this machine has no Velero."""
+    kinds go at the end. The service is moto, or with ``minio`` a real MinIO.
+
+    Skips the tests where this machine has no Velero."""
     programs = provided()
-    with pytest.MonkeyPatch.context() as patch, s3.service() as url:
+    with pytest.MonkeyPatch.context() as patch, s3.service() as url, ExitStack() as stack:
         patch.setenv("PATH", f"{programs}{os.pathsep}{os.environ['PATH']}")
         url = url.replace("0.0.0.0", host)  # noqa: S104 - the service listens on every address
         for name, value in s3.KEYS.items():
             patch.setenv(name.upper(), value)
         patch.setenv("AWS_ENDPOINT_URL_EC2", url)  # where Velero's plugin asks for snapshots of disks
+        if minio:
+            url = stack.enter_context(s3.minio(folder / "minio", host))
         store = ObjectStorePlan(
             name="velero", bucket="bare", prefix="velero/", endpoint=url, region=s3.REGION, retention=30 * 86400
         )

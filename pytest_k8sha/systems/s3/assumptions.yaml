@@ -3,7 +3,7 @@ source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/
 versions: []
 groups: []
 page: restore.md
-read: the list of objects in a bucket, and its encryption, versioning and Object Lock settings
+read: the list of objects in a bucket, and its encryption, versioning and Object Lock settings; the retention of the newest backup
 assumed:
   times:
     is: [Last-Modified, Date]
@@ -30,7 +30,15 @@ assumed:
     is: ObjectLockConfigurationNotFoundError
     at: https://github.com/minio/minio/blob/002ddea906777e0dbe76e23d1e7b107249c8b3c2/cmd/api-errors.go
     says: the error code for a bucket without Object Lock
+  no_object_lock:
+    is: NoSuchObjectLockConfiguration
+    at: https://github.com/minio/minio/blob/827004cd6d3da8f49a5320c94ae74ae128156ed6/cmd/api-errors.go
+    says: the error code for an object without a retention
+  governance:
+    is: BypassGovernanceRetention
+    at: https://github.com/awsdocs/amazon-s3-userguide/blob/09fc221250750bcd294995a7e904d8b648ef66ff/doc_source/object-lock-overview.md
+    says: the permission that lets a user delete an object that is locked in governance mode
 not_judged:
-- the lock of each object; the default retention does not apply to existing objects, and an upload can override it
-- the retention mode; in governance mode, a user with `s3:BypassGovernanceRetention` can delete a locked object
+- the locks of backups other than the newest, and legal holds
+- who has the permission `s3:BypassGovernanceRetention`
 - noncurrent versions of objects

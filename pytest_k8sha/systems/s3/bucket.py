@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -17,6 +18,17 @@ if TYPE_CHECKING:
     from pytest_k8sha.backup.plan import ObjectStorePlan
 
 
+_ABSENT_SETTINGS = frozenset(
+    {
+        "ServerSideEncryptionConfigurationNotFoundError",
+        "ObjectLockConfigurationNotFoundError",
+        "NoSuchObjectLockConfiguration",
+    }
+)
+NO_OBJECT_LOCK = "no object lock"
+"""Describes a bucket in which no object can be locked."""
+
+
 @dataclass(frozen=True)
 class Item:
     """One object. ``modified`` is in seconds since the epoch, on the store's own clock."""
@@ -29,13 +41,23 @@ class Item:
 @dataclass(frozen=True)
 class Care:
     """The protection settings of a store: True, False, or None if unknown. ``said`` explains each setting. ``held`` is
-    the object lock period for new objects, in seconds."""
+    the object lock period for new objects, in seconds, and ``lock_mode`` its mode."""
 
     encrypted: bool | None = None
     versioned: bool | None = None
     locked: bool | None = None
     held: float = 0.0
     said: Mapping[str, str] = field(default_factory=dict)
+    lock_mode: str = ""
+
+
+@dataclass(frozen=True)
+class Retention:
+    """The lock of one object. ``mode`` is GOVERNANCE, COMPLIANCE, or empty without a lock; ``until`` is in seconds
+    since the epoch."""
+
+    mode: str = ""
+    until: float = 0.0
 
 
 class Bucket(Protocol):
@@ -149,7 +171,7 @@ class S3:
     def care(self) -> Care:
         reasons: dict[str, str] = {}
         values: dict[str, bool | None] = {}
-        retention = 0.0
+        retention, mode = 0.0, ""
 
         def look(name: str, method: str, absent: str, read: Any) -> None:
             try:
@@ -169,32 +191,48 @@ class S3:
             return status == "Enabled", status
 
         def lock(answer: Any) -> tuple[bool, str]:
-            nonlocal retention
+            nonlocal retention, mode
             config = answer["ObjectLockConfiguration"]
             rule = (config.get("Rule") or {}).get("DefaultRetention") or {}
             on = config.get("ObjectLockEnabled") == "Enabled" and bool(rule)
             days = int(rule.get("Days") or 365 * int(rule.get("Years") or 0))
-            retention = days * 86400.0
+            retention, mode = days * 86400.0, rule.get("Mode", "")
             kept = f"{rule.get('Mode')} for {days} days"
             return on, kept if rule else "on, without a retention for new objects"
 
         look("encrypted", "get_bucket_encryption", "no encryption by default", encryption)
         look("versioned", "get_bucket_versioning", "never enabled", versions)
-        look("locked", "get_object_lock_configuration", "no object lock", lock)
-        return Care(**values, held=retention, said=reasons)
+        look("locked", "get_object_lock_configuration", NO_OBJECT_LOCK, lock)
+        return Care(**values, held=retention, said=reasons, lock_mode=mode)
+
+    def retention(self, key: str) -> Retention:
+        """Returns the lock of an object's current version. Needs the permission ``s3:GetObjectRetention``."""
+        with suppress(Inconclusive):
+            head = self._request("head_object", Bucket=self._name, Key=key)
+            if until := head.get("ObjectLockRetainUntilDate"):
+                return Retention(head.get("ObjectLockMode", ""), until.timestamp())
+        try:  # without that permission the headers are omitted, so their absence proves nothing
+            lock = self._request("get_object_retention", Bucket=self._name, Key=key).get("Retention") or {}
+        except _Absent:
+            return Retention()
+        until = lock.get("RetainUntilDate")
+        return Retention(lock.get("Mode", ""), until.timestamp()) if until else Retention()
 
     def _request(self, method: str, **query: Any) -> Any:
         from botocore.exceptions import BotoCoreError, ClientError
+        from botocore.parsers import ResponseParserError
 
         try:
             return getattr(self._client, method)(**query)
         except ClientError as error:
             code = str(error.response.get("Error", {}).get("Code", ""))
-            if code in {"ServerSideEncryptionConfigurationNotFoundError", "ObjectLockConfigurationNotFoundError"}:
+            if code in _ABSENT_SETTINGS:
                 raise _Absent(code) from error
             raise Inconclusive(f"bucket {self._name}: {method} failed with {code}: {error}") from error
         except BotoCoreError as error:
             raise Inconclusive(f"bucket {self._name}: {method} got no response: {error}") from error
+        except ResponseParserError:  # its text quotes the response, which may be the content of a backup
+            raise Inconclusive(f"bucket {self._name}: the service does not support {method}") from None
 
 
 class _Absent(Exception):

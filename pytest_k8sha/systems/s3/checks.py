@@ -16,7 +16,8 @@ from pytest_k8sha.kube.timestamps import hours
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.probes.thresholds import check_age
 from pytest_k8sha.suites.restore.controls import BACKUP_STORAGE
-from pytest_k8sha.systems.s3.bucket import opened
+from pytest_k8sha.systems.s3 import object_lock
+from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Retention, opened
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -33,7 +34,8 @@ MEDIAN_WINDOW = 10
 @dataclass
 class StoredBackups:
     """The backups in one store: the objects that match the plan's pattern. ``now`` is the store's time, and ``skew``
-    that time minus this machine's; ``problem`` says why the store could not be read."""
+    that time minus this machine's; ``problem`` says why the store could not be read. ``newest_lock`` is the
+    lock of the newest backup or the reason why it is unknown, if the plan requires one and the bucket supports it."""
 
     plan: ObjectStorePlan
     items: list[Item]
@@ -41,6 +43,7 @@ class StoredBackups:
     skew: Interval
     care: Care | None
     problem: str = ""
+    newest_lock: Retention | str | None = None
 
     @property
     def usual(self) -> float | None:
@@ -77,12 +80,22 @@ def look(plans: Iterable[ObjectStorePlan]) -> list[StoredBackups]:
             before = _clock.epoch()
             now = bucket.clock()
             skew = Interval(now.lo - _clock.epoch(), now.hi - before)
-            stores.append(StoredBackups(plan, items, now, skew, bucket.care()))
+            care, lock = bucket.care(), None
+            if plan.locked and items and isinstance(bucket, S3) and care.said.get("locked") != NO_OBJECT_LOCK:
+                lock = _lock_of(bucket, items[-1])
+            stores.append(StoredBackups(plan, items, now, skew, care, newest_lock=lock))
         except Inconclusive as error:
             stores.append(StoredBackups(plan, [], Interval(0, 0), Interval(0, 0), None, str(error)))
     if not stores:
         raise NotEvaluated("no restore plan names an object store", remedy="objectStores: [{name: …, bucket: …}]")
     return stores
+
+
+def _lock_of(bucket: S3, item: Item) -> Retention | str:
+    try:
+        return bucket.retention(item.key)
+    except Inconclusive as error:
+        return str(error)
 
 
 @check(
@@ -238,6 +251,8 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             subject = f"{plan.name}: {name}"
             if not want:
                 judge.skip(subject, f"the plan does not require it ({detail})")
+            elif name == "locked" and not have and isinstance(store.newest_lock, Retention) and store.newest_lock.mode:
+                judge.skip(subject, "no default retention is known, but the newest backup has its own")
             elif have is None:
                 judge.unsure(subject, detail)
             elif have and name == "locked" and care.held < plan.retention:
@@ -261,6 +276,9 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
                     name=plan.name,
                     code=f"bucket-not:{name}",
                 )
+        if plan.locked:
+            newest = store.items[-1] if store.items else None
+            object_lock.judge_locks(judge, plan, care, newest, store.newest_lock)
 
 
 def table(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
