@@ -289,7 +289,7 @@ NO_ROOM = {"status": {"diskStatus": {"main": {"storageAvailable": 25000000000}}}
 @pytest.mark.parametrize(
     ("name", "change"),
     [
-        ("ceph-two-copies", {"kind": "Pod", "name": "osd-2", "delete": True}),
+        ("ceph-two-copies", {"kind": "Pod", "patch": {"metadata": {"labels": {"topology-location-host": "node-0"}}}}),
         ("ceph-two-copies", {"kind": "CephCluster", "patch": FULL}),
         ("ceph-two-copies", {"kind": "CephBlockPool", "patch": {"spec": {"replicated": {"size": 1}}}}),
         ("ceph-two-copies", {"kind": "CephBlockPool", "patch": {"spec": {"failureDomain": "zone"}}}),

@@ -17,7 +17,7 @@ from pytest_k8sha.workloads.model import RuleResult, report, subject
 from pytest_k8sha.workloads.resource_checks import Problem, combine, fix_for
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from pytest_k8sha.checks.judge import Judge
     from pytest_k8sha.fleet.cluster import Cluster
@@ -73,6 +73,15 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
     if not findings:
         raise NotEvaluated(f"there is no {' and no '.join(system.kind for system in installed)}")
     report(judge, findings)
+
+
+def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem], summary: str) -> None:
+    """Records one finding with all problems of an object. ``summary`` describes an object that has none."""
+    [problem] = combine(problems, judge.remedy) or [None]
+    if problem is None:
+        judge.ok(subject(resource), summary)
+    else:
+        judge.bad(subject(resource), seen=str(problem), remedy=problem.remedy, code=problem.code)
 
 
 @check(

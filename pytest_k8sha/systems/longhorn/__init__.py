@@ -6,7 +6,11 @@ SYSTEM = System(
     "Longhorn",
     __name__,
     reads=[
-        ReadRule("longhorn.io", ["backuptargets", "nodes", "recurringjobs", "settings", "volumes"], ["availability"])
+        ReadRule(
+            "longhorn.io",
+            ["backups", "backuptargets", "nodes", "recurringjobs", "replicas", "settings", "volumes"],
+            ["availability"],
+        )
     ],
     namespaces=["longhorn-system"],
 )

@@ -2,8 +2,8 @@ system: Longhorn
 source: https://github.com/longhorn/longhorn-manager
 versions: [v1.10.0, v1.12.1]
 groups: [longhorn.io]
-page: stateful.md
-read: the replicas and the health of each Volume, the RecurringJobs that save it, and its BackupTarget; for a fix, the disks of each Node
+page: storage.md
+read: the replicas and the health of each Volume, the RecurringJobs that save it, its Backups and its BackupTarget; the node of each Replica; the zone and the disks of each Node
 assumed:
   job_label:
     is: recurring-job.longhorn.io/
@@ -53,6 +53,22 @@ assumed:
     text: DefaultBackupTargetName = "default"
     at: types/types.go
     says: the BackupTarget of a volume without `backupTargetName`
+  backup_volume:
+    is: backup-volume
+    at: types/types.go
+    says: the label of a Backup that names its volume
+  backup_ended:
+    is: [Completed, Error]
+    at: k8s/pkg/apis/longhorn/v1beta2/backup.go
+    says: the `state` of a Backup that has ended
+  replica_state:
+    is: [failedAt, active]
+    at: k8s/pkg/apis/longhorn/v1beta2/replica.go
+    says: a Replica counts if it is active and has not failed
+  share_nodes:
+    is: replica-soft-anti-affinity
+    at: types/setting.go
+    says: the setting that lets replicas share a node; `replicaSoftAntiAffinity` of a Volume overrides it
 not_judged:
 - whether the last run of a snapshot job succeeded
-- whether replicas are on different nodes and zones
+- whether replicas share a disk

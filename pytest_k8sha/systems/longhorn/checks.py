@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage
-from pytest_k8sha.systems.longhorn import recurring_jobs
+from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.fixes import fix_replicas
 from pytest_k8sha.workloads.resource_checks import Problem, combine, resource_check
 
@@ -58,4 +58,4 @@ def check_volumes(volume: Object) -> list[Problem]:
     return combine(_VOLUMES.wrong(volume), _VOLUMES.remedy)
 
 
-CHECKS = [check_volumes, recurring_jobs.judge_volumes]
+CHECKS = [check_volumes, recurring_jobs.judge_volumes, placement.check_placement]

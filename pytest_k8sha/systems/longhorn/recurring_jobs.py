@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, NotEvaluated
+from pytest_k8sha.errors import ApiError, K8shaError, NotEvaluated
+from pytest_k8sha.kube.objects import labels_of, value_at
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 from pytest_k8sha.workloads.model import RuleResult, age, report, subject
@@ -41,6 +42,9 @@ LINKED_CLONE = "linked-clone"
 """The ``cloneMode`` of a volume that shares its data with another one. It takes neither snapshots nor backups
 (``FixupRecurringJob`` in ``datastore/longhorn.go``)."""
 
+BACKUP_VOLUME = "backup-volume"
+"""The label of a Backup that names its volume."""
+
 JOB, GROUP, ENABLED = "recurring-job.longhorn.io/", "recurring-job-group.longhorn.io/", "enabled"
 
 
@@ -68,13 +72,10 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     if any((volume.get("status") or {}).get("state") == "detached" for volume in volumes):
         settings = cluster.resource(API_VERSION, "Setting").list()
         attaches = any(s["metadata"]["name"] == WHILE_DETACHED and s.get("value") == "true" for s in settings)
-    targets: Sequence[Object] | ApiError
-    try:
-        targets = cluster.resource(API_VERSION, "BackupTarget").list()
-    except NotEvaluated:
-        targets = []
-    except ApiError as error:
-        targets = error
+    targets, attempts = _list(cluster, "BackupTarget"), _list(cluster, "Backup")
+    newest = {} if isinstance(attempts, K8shaError) else _newest_by_volume(attempts)
+    if isinstance(attempts, K8shaError):
+        judge.skip("the result of the newest Backup of each volume", f"cannot list the kind Backup: {attempts}")
     for volume in volumes:
         result = _job_coverage(volume, backup_jobs, attaches=attaches)
         backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume, _labels(volume))]
@@ -82,12 +83,41 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
         if backups and (result.ok or result.open):
             # The jobs skip a detached volume, whose data does not change: an old backup may be current.
             problems = [*_target(volume, targets), *(_last_backup(volume, backups) if result.ok else ())]
+            problems = problems or [*_failed_backup(volume, newest.get(volume["metadata"]["name"]))]
         report(judge, problems or [result])
 
 
-def _target(volume: Object, targets: Sequence[Object] | ApiError) -> Iterator[RuleResult]:
+def _list(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:
+    try:
+        return cluster.resource(API_VERSION, kind).list()
+    except (ApiError, NotEvaluated) as error:
+        return error
+
+
+def _newest_by_volume(backups: Sequence[Object]) -> dict[str, Object]:
+    """Returns the Backup of each volume that ended last. Those that Longhorn finds in the target get a new object, so
+    the time of the snapshot counts where it is known."""
+    ended = [backup for backup in backups if value_at(backup, "status.state") in {"Completed", "Error"}]
+    ended.sort(key=lambda b: b["status"].get("snapshotCreatedAt") or b["metadata"].get("creationTimestamp", ""))
+    return {labels_of(backup).get(BACKUP_VOLUME, ""): backup for backup in ended}
+
+
+def _failed_backup(volume: Object, backup: Object | None) -> Iterator[RuleResult]:
+    if backup and backup["status"]["state"] == "Error":
+        name = backup["metadata"]["name"]
+        yield RuleResult(
+            subject(volume),
+            ok=False,
+            seen=f"its newest Backup {name} failed: {backup['status'].get('error', 'no reason is given')[:200]}",
+            rule="the newest backup of a volume succeeded",
+            remedy=f"resolve the error in the status of Backup {name}, and create a new backup",
+            code="backup-failed",
+        )
+
+
+def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[RuleResult]:
     """Yields a result if the BackupTarget of a volume is missing, not configured, unavailable or unreadable."""
-    if isinstance(targets, ApiError):
+    if isinstance(targets, K8shaError):
         yield RuleResult(subject(volume), None, f"cannot list the kind BackupTarget: {targets}", open=True)
         return
     name = volume["spec"].get("backupTargetName") or "default"
@@ -95,11 +125,11 @@ def _target(volume: Object, targets: Sequence[Object] | ApiError) -> Iterator[Ru
         t["metadata"]["name"]: t for t in targets if t["metadata"]["namespace"] == volume["metadata"]["namespace"]
     }
     if name not in by_name:
-        problem = "does not exist" if by_name else ""
+        problem = "does not exist"
     elif not (by_name[name].get("spec") or {}).get("backupTargetURL"):
         problem = "has no backupTargetURL"
     else:
-        problem = "is unavailable" if (by_name[name].get("status") or {}).get("available") is False else ""
+        problem = "" if value_at(by_name[name], "status.available") else "is unavailable"
     if problem:
         yield RuleResult(
             subject(volume),

@@ -2,8 +2,8 @@ system: Ceph by Rook
 source: https://github.com/rook/rook
 versions: [v1.15.0, v1.20.6]
 groups: [ceph.rook.io]
-page: stateful.md
-read: CephCluster, CephBlockPool, CephFilesystem and CephObjectStore
+page: storage.md
+read: CephCluster, CephBlockPool, CephFilesystem and CephObjectStore; the labels and nodes of monitor and OSD pods
 assumed:
   monitors:
     is: "3"
@@ -28,7 +28,21 @@ assumed:
     is: topology-location-
     text: '"topology-location-%s"'
     at: pkg/operator/ceph/cluster/osd/labels.go
-    says: begins the labels of an OSD pod from which a fix counts the hosts or zones
+    says: begins the labels of an OSD pod from which the hosts or zones are counted
+  osd_device_class:
+    is: device-class
+    at: pkg/operator/ceph/cluster/osd/osd.go
+    says: the label of an OSD pod with its device class
+  canary:
+    is: mon_canary
+    at: pkg/operator/ceph/cluster/mon/spec.go
+    says: the label of a pod that only finds a node for a new monitor
+  failure_domain:
+    is: host
+    text: DefaultFailureDomain = "host"
+    at: pkg/apis/ceph.rook.io/v1/types.go
+    says: the failure domain of a pool that names none
 not_judged:
 - the monitors and health of an external cluster
+- the device classes of hybrid pools
 - CRUSH rules that were changed in Ceph itself

@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha._durations import seconds
 from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage, judge_all
-from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools
-from pytest_k8sha.workloads.model import age
+from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage, judge_all, report_problems
+from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
+from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools, ready_daemons
+from pytest_k8sha.workloads.model import age, subject
 from pytest_k8sha.workloads.resource_checks import Problem
 
 if TYPE_CHECKING:
@@ -35,6 +37,46 @@ default the Rook operator checks the health every minute."""
 )
 def check_ceph(cluster: Cluster, judge: Judge) -> None:
     judge_all(judge, cluster, CEPH)
+
+
+@check(
+    "AVL-STO-007",
+    "Ceph has OSDs in enough hosts or zones for each pool, and no node or zone holds the quorum of its monitors",
+    severity="critical",
+    impact="observe",
+    why="A pool can ask for three zones although its OSDs are in two, and three monitors can run in one zone.",
+    remedy="Add OSDs to more hosts or zones, and spread the monitors over them.",
+    controls=REDUNDANCY_CONTROLS,
+    requires=["kind:cephclusters.ceph.rook.io"],
+)
+def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
+    cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")
+    if not cephs:
+        raise NotEvaluated("there is no CephCluster")
+    for ceph in cephs:
+        namespace = ceph["metadata"]["namespace"]
+        monitors, osds = (ready_daemons(cluster, namespace, daemon) for daemon in ("mon", "osd"))
+        if reason := _skip_external(ceph):
+            judge.skip(subject(ceph), reason)
+        elif not (monitors and osds):
+            judge.unsure(subject(ceph), f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs")
+        else:
+            problems = monitor_problems(ceph, monitors, osds, cluster.snapshot.current("v1", "Node"))
+            hosts = ", ".join(sorted(pod["spec"]["nodeName"] for pod in monitors))
+            report_problems(judge, ceph, problems, f"its monitors run on {hosts}")
+            _judge_pools(cluster, judge, namespace, osds)
+
+
+def _judge_pools(cluster: Cluster, judge: Judge, namespace: str, osds: list[Object]) -> None:
+    for kind in ("CephBlockPool", "CephFilesystem", "CephObjectStore"):
+        for owner in cluster.snapshot.of_kind("ceph.rook.io", kind):
+            if owner["metadata"]["namespace"] != namespace:
+                continue
+            if pools := {"": owner["spec"]} if kind == "CephBlockPool" else _own_pools(owner):
+                problems = [problem for field, pool in pools.items() for problem in pool_problems(pool, field, osds)]
+                report_problems(judge, owner, problems, f"the {len(osds)} ready OSDs are in enough failure domains")
+            else:
+                judge.skip(subject(owner), _skip_without_pools(owner))
 
 
 def _cluster_problems(cluster: Object) -> Iterator[str]:
@@ -161,4 +203,4 @@ CEPH = (
     ),
 )
 
-CHECKS = [check_ceph]
+CHECKS = [check_ceph, check_failure_domains]

@@ -95,13 +95,14 @@ def _is_changeable(ceph: Object) -> bool:
     return value_at(ceph, "status.ceph.health") == "HEALTH_OK" and not is_special
 
 
-def _pods(cluster: Cluster, namespace: str, daemon: str) -> list[Object]:
-    pods = cluster.snapshot.current("v1", "Pod", namespace)
+def ready_daemons(cluster: Cluster, namespace: str, daemon: str) -> list[Object]:
+    """Returns the ready pods of a daemon, without the canaries with which Rook finds nodes for new monitors."""
+    pods = [pod for pod in cluster.snapshot.current("v1", "Pod", namespace) if "mon_canary" not in labels_of(pod)]
     return [pod for pod in pods if labels_of(pod).get("app") == f"rook-ceph-{daemon}" and is_serving(pod)]
 
 
 def _are_apart(cluster: Cluster, ceph: Object, daemon: str) -> bool:
-    nodes = [pod["spec"].get("nodeName") for pod in _pods(cluster, ceph["metadata"]["namespace"], daemon)]
+    nodes = [pod["spec"].get("nodeName") for pod in ready_daemons(cluster, ceph["metadata"]["namespace"], daemon)]
     return len(nodes) == len(set(nodes)) == (value_at(ceph, f"spec.{daemon}.count") or DAEMONS[daemon][1])
 
 
@@ -125,7 +126,7 @@ def _failure_domains(cluster: Cluster, namespace: str, pool: Object) -> int:
     """Returns the number of hosts, zones or racks with OSDs for a pool; 0 if it uses only some of the OSDs."""
     replicated = pool.get("replicated") or {}
     is_layered = replicated.get("hybridStorage") or int(replicated.get("replicasPerFailureDomain") or 1) > 1
-    labels = [labels_of(pod) for pod in _pods(cluster, namespace, "osd")]
+    labels = [labels_of(pod) for pod in ready_daemons(cluster, namespace, "osd")]
     has_several_roots = len({osd.get(f"{LOCATION}root") for osd in labels}) > 1
     if is_layered or has_several_roots or pool.get("deviceClass") or pool.get("crushRoot"):
         return 0

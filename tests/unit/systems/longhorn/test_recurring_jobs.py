@@ -28,6 +28,11 @@ JOBS = [
     job("trim", "filesystem-trim", "default", "tidy"),
     job("elsewhere", "backup", "tidy", space="other"),
 ]
+TARGET = {
+    "metadata": {"name": LONGHORN["default_target"], "namespace": "longhorn"},
+    "spec": {"backupTargetURL": "s3://volumes@region/"},
+    "status": {"available": True},
+}
 
 
 def judged(
@@ -37,7 +42,7 @@ def judged(
     meta = {"name": "pvc-1", "namespace": "longhorn", "labels": labels}
     volume = {"kind": "Volume", "metadata": meta, "spec": spec, "status": status or {}}
     objects = {"RecurringJob": JOBS, "Volume": [volume]}
-    objects |= {"Setting": list(settings), "BackupTarget": []}
+    objects |= {"Setting": list(settings), "BackupTarget": [TARGET], "Backup": []}
     cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind]))
     judge = Judge()
     longhorn_jobs.judge_volumes(judge, cluster)
@@ -93,3 +98,34 @@ def test_a_system_backup_saves_all_volumes(policy: str | None, saves: bool) -> N
     """Unless it is told to leave them out."""
     spec = {"task": LONGHORN["system_backup"], "parameters": {"volume-backup-policy": policy} if policy else {}}
     assert longhorn_jobs._saves({"spec": spec}) is saves
+
+
+def backup(name: str, state: str, snapshot_time: str = "") -> dict[str, Any]:
+    labels = {LONGHORN["backup_volume"]: "pvc-1"}
+    metadata = {"name": name, "labels": labels, "creationTimestamp": f"2026-01-0{name}T00:00:00Z"}
+    return {"metadata": metadata, "status": {"state": state, "snapshotCreatedAt": snapshot_time}}
+
+
+@pytest.mark.parametrize(
+    ("objects", "verdict", "says"),
+    [
+        ({"Backup": [backup("1", "Error"), backup("2", "Completed")]}, Verdict.PASSED, ""),
+        ({"Backup": [backup("2", "Error"), backup("3", "InProgress")]}, Verdict.FAILED, "Backup 2 failed"),
+        (
+            {"Backup": [backup("2", "Error"), backup("3", "Completed", "2025-01-01T00:00:00Z")]},
+            Verdict.FAILED,
+            "failed",
+        ),
+        ({"BackupTarget": []}, Verdict.FAILED, "BackupTarget default does not exist"),
+        ({"BackupTarget": [{**TARGET, "status": {}}]}, Verdict.FAILED, "is unavailable"),
+    ],
+)
+def test_the_newest_backup_and_its_target(objects: dict[str, Any], verdict: Verdict, says: str) -> None:
+    """An old backup that Longhorn has just found in the target does not hide a failure."""
+    volume = {"kind": "Volume", "metadata": {"name": "pvc-1", "namespace": "longhorn"}, "spec": {}}
+    listed = {"RecurringJob": JOBS, "Volume": [volume], "BackupTarget": [TARGET], "Backup": [], **objects}
+    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: listed[kind]))
+    judge = Judge()
+    longhorn_jobs.judge_volumes(judge, cluster)
+    found, reason = judge.conclude()
+    assert (found, says in reason) == (verdict, True), reason

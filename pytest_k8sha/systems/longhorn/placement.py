@@ -1,0 +1,81 @@
+"""Checks that the replicas of each Longhorn volume are on separate nodes, and not all in one zone. Read-only."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, report_problems
+from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
+from pytest_k8sha.workloads.model import subject
+from pytest_k8sha.workloads.resource_checks import Problem
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.workloads.model import Object
+
+SHARE_NODES = "replica-soft-anti-affinity"
+"""The setting that lets the replicas of a volume share a node."""
+
+_REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds a new replica before it removes one"
+
+
+@check(
+    "AVL-STO-008",
+    "The replicas of every Longhorn volume are on separate nodes, and not all in one zone",
+    severity="critical",
+    impact="observe",
+    why="Longhorn calls a volume healthy even if all of its replicas are on one node.",
+    remedy="Provide a node with free space for each replica, and turn off the soft anti-affinity for nodes.",
+    controls=REDUNDANCY_CONTROLS,
+    requires=["kind:replicas.longhorn.io"],
+)
+def check_placement(cluster: Cluster, judge: Judge) -> None:
+    volumes = cluster.snapshot.current(API_VERSION, "Volume")
+    if not volumes:
+        raise NotEvaluated("there is no Volume")
+    hosts: dict[str, list[str]] = {}
+    for spec in (replica["spec"] for replica in cluster.snapshot.current(API_VERSION, "Replica")):
+        # An inactive replica shares its data with an active one, during an upgrade or a migration.
+        if spec.get("nodeID") and not spec.get("failedAt") and spec.get("active", True):
+            hosts.setdefault(spec.get("volumeName", ""), []).append(spec["nodeID"])
+    nodes = {name_of(node): node for node in cluster.snapshot.current(API_VERSION, "Node")}
+    settings = {name_of(s): s.get("value") for s in cluster.snapshot.current(API_VERSION, "Setting")}
+    for volume in volumes:
+        placed = sorted(hosts.get(name_of(volume), []))
+        if placed[1:]:
+            problems = placement_problems(volume, placed, nodes, may_share=settings.get(SHARE_NODES) == "true")
+            report_problems(judge, volume, problems, f"its replicas are on {', '.join(placed)}")
+        else:
+            judge.skip(subject(volume), "it has fewer than two scheduled replicas (see AVL-STO-002)")
+
+
+def placement_problems(
+    volume: Object, hosts: Sequence[str], nodes: Mapping[str, Object], *, may_share: bool
+) -> Iterator[Problem]:
+    """``hosts`` has the node of each replica, and ``may_share`` is the global setting `SHARE_NODES`."""
+    [(host, count)] = Counter(hosts).most_common(1)
+    zones = {value_at(nodes.get(name), "status.zone") for name in hosts}
+    tags = set(volume["spec"].get("nodeSelector") or [])
+    candidates = [
+        n for n in nodes.values() if n["spec"].get("allowScheduling") and tags <= {*(n["spec"].get("tags") or [])}
+    ]
+    other_zones = sorted(filter(None, {value_at(node, "status.zone") for node in candidates} - zones))
+    if count > 1:
+        remedy = f"provide a node with free space for each replica, and {_REBALANCE}"
+        yield Problem(f"{count} of its {len(hosts)} replicas are on node {host}", "replicas-share-node", remedy=remedy)
+    elif len(zones) == 1 and all(zones) and other_zones:
+        message = f"all of its replicas are in zone {zones.pop()}, although {other_zones[0]} has a node for one"
+        yield Problem(message, "replicas-share-zone", remedy=f"provide free space in another zone, and {_REBALANCE}")
+    override = volume["spec"].get("replicaSoftAntiAffinity")
+    if override == "enabled" or (may_share and override != "disabled"):
+        source = "spec.replicaSoftAntiAffinity" if override == "enabled" else f"the setting {SHARE_NODES}"
+        remedy = f"first provide a node with free space for each replica, then turn off {source}"
+        message = f"{source} lets Longhorn rebuild a replica on a node that already has one"
+        yield Problem(message, "replicas-may-share-node", remedy=remedy)

@@ -1,0 +1,108 @@
+"""Compares the pools and monitors of Ceph with the hosts and zones that really have its daemons. Read-only."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.systems.rook.fixes import DAEMONS, LOCATION
+from pytest_k8sha.workloads.model import ZONE
+from pytest_k8sha.workloads.resource_checks import Problem
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from pytest_k8sha.workloads.model import Object
+
+DEVICE_CLASS = "device-class"
+"""The label of an OSD pod with its CRUSH device class."""
+
+MIN_ZONES = 3
+"""With fewer zones, no placement of the monitors keeps a majority after the loss of each zone."""
+
+
+def monitor_problems(
+    ceph: Object, monitors: Sequence[Object], osds: Sequence[Object], nodes: Sequence[Object]
+) -> Iterator[Problem]:
+    """Yields a problem if the ready ``monitors`` lose their quorum with one node, or with one zone if the OSDs span
+    enough zones or the cluster is stretched."""
+    quorum = max(len(monitors), int(value_at(ceph, "spec.mon.count") or DAEMONS["mon"][1])) // 2 + 1
+    zone_of = {name_of(node): labels_of(node).get(ZONE) for node in nodes}
+    hosts = [pod["spec"]["nodeName"] for pod in monitors]
+    domains = {"node": Counter(hosts)}
+    osd_zones = {zone_of.get(pod["spec"]["nodeName"]) for pod in osds} - {None}
+    if len(osd_zones) >= MIN_ZONES or value_at(ceph, "spec.mon.stretchCluster.zones"):
+        domains["zone"] = Counter(filter(None, map(zone_of.get, hosts)))
+    for kind, counts in domains.items():
+        for domain, count in counts.most_common(1):
+            if len(monitors) - count < quorum:
+                message = (
+                    f"{kind} {domain} has {count} of the {len(monitors)} ready monitors, and the quorum is {quorum}: "
+                    "its loss stops all I/O"
+                )
+                setting = "spec.mon.zones" if kind == "zone" else "spec.mon.allowMultiplePerNode: false"
+                remedy = (
+                    f"run 3 or 5 ready monitors, each in another {kind}: set {setting}, then move one monitor at "
+                    "a time by scaling its Deployment to 0, and wait until Rook has replaced it"
+                )
+                yield Problem(message, f"monitors-share-{kind}", remedy=remedy)
+                return
+
+
+def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[Problem]:
+    """Yields the problems of a pool's spec with the ready ``osds``. ``field`` names it in a file system or store."""
+    where, suffix = (f" in {field}", f":{field}") if field else ("", "")
+    replicated, coded = pool.get("replicated") or {}, pool.get("erasureCoded") or {}
+    if coded.get("codingChunks"):
+        needed, may_lose = coded.get("dataChunks", 0) + coded["codingChunks"], coded["codingChunks"] - 1
+    else:
+        needed = math.ceil(replicated.get("size", 0) / (replicated.get("replicasPerFailureDomain") or 1))
+        may_lose = needed // 2  # Ceph's default min_size is size - size / 2, or one more than the data chunks
+    domain = pool.get("failureDomain") or "host"
+    usable = [labels_of(osd) for osd in osds if _serves(pool, labels_of(osd))]
+    available = len(usable) if domain == "osd" else len({osd.get(LOCATION + domain) for osd in usable} - {None})
+    if available < needed:
+        limits = "".join(f" with {key} {pool[key]}" for key in ("deviceClass", "crushRoot") if pool.get(key))
+        message = (
+            f"failureDomain {domain}{where} needs {needed} {domain}s with a ready OSD{limits}, and there "
+            f"{'is' if available == 1 else 'are'} {available}, so Ceph cannot place every copy or chunk"
+        )
+        remedy = (
+            f"add OSDs in more {domain}s, or repair those that are down; label each node before its OSDs are created"
+        )
+        yield Problem(message, f"too-few-failure-domains{suffix}", remedy=remedy)
+        return
+    # An OSD on a portable volume is a CRUSH host of its own, wherever its pod runs.
+    hosts = {
+        (osd["spec"]["nodeName"], labels_of(osd).get(f"{LOCATION}host"))
+        for osd in osds
+        if _serves(pool, labels_of(osd))
+    }
+    for node, count in Counter(node for node, _ in hosts).most_common(1):
+        if domain == "host" and count > 1:
+            message = (
+                f"node {node} runs the OSDs of {count} CRUSH hosts, so it may hold several copies or chunks{where}"
+            )
+            remedy = "spread the OSD pods over nodes with topologySpreadConstraints in their storageClassDeviceSet"
+            yield Problem(message, f"crush-hosts-share-node{suffix}", remedy=remedy)
+    zones = Counter(
+        zone for zone, _ in {(osd.get(f"{LOCATION}zone"), osd.get(f"{LOCATION}host")) for osd in usable} if zone
+    )
+    if domain == "host" and len(zones) >= max(MIN_ZONES, needed) and max(zones.values()) > max(1, may_lose):
+        message = (
+            f"the OSDs span {len(zones)} zones, but failureDomain is host{where}, so one zone may hold enough copies "
+            "or chunks to stop I/O when it is lost"
+        )
+        remedy = (
+            "check that each zone has room for one copy of the data, then set failureDomain: zone (with "
+            "enableCrushUpdates: true, which moves data), or migrate to a new pool if this one is erasure coded"
+        )
+        yield Problem(message, f"pool-ignores-zones{suffix}", remedy=remedy)
+
+
+def _serves(pool: Object, osd: Mapping[str, str]) -> bool:
+    """Whether an OSD has the pool's device class and CRUSH root. An OSD without the label may have either."""
+    selectors = {DEVICE_CLASS: pool.get("deviceClass"), f"{LOCATION}root": pool.get("crushRoot")}
+    return all(not required or (osd.get(label) or required) == required for label, required in selectors.items())

@@ -1,0 +1,8 @@
+"""The copies and monitors of storage systems are spread over nodes and zones."""
+
+from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.systems.longhorn import placement
+from pytest_k8sha.systems.rook import checks as rook
+
+test_ceph_has_enough_failure_domains = include(rook.check_failure_domains)  # AVL-STO-007
+test_longhorn_replicas_are_spread = include(placement.check_placement)  # AVL-STO-008
