@@ -15,7 +15,7 @@ from pytest_k8sha.fleet import undo
 from pytest_k8sha.fleet.undo_names import BOOK
 from pytest_k8sha.kube import selectors
 from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import writes
+from pytest_k8sha.probes import ledger_stores, writes
 from pytest_k8sha.probes.api import apiread
 from pytest_k8sha.probes.availability import availability
 from pytest_k8sha.probes.ledger import Ledger
@@ -150,7 +150,7 @@ class Writes:
 def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStack) -> Writes:
     name, store = _store(options, environment, stack)
     ledger = Ledger.open(environment.folder.private / f"{nonce('ledger')}.jsonl")
-    threads = 1 if options.database else min(64, int(options.rate * options.timeout) + 2)
+    threads = 1 if options.database or options.storage_class else min(64, int(options.rate * options.timeout) + 2)
     stack.enter_context(Measurement()).add_ledger(ledger, store, rate=options.rate, threads=threads)
     return Writes(f"writes to {name}", ledger, store)
 
@@ -160,6 +160,17 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         cluster = environment.cluster(options.cluster)
         namespace = cluster.create_namespace("k8sha-drill")
         return f"the API of {cluster.name}", ConfigMapStore(cluster.client, namespace, timeout=options.timeout)
+    if options.store:
+        cluster, open_store = environment.cluster(options.cluster), ledger_stores.store_by_name(options.store).open
+        store = stack.enter_context(open_store(cluster, options.namespace or "default", options.timeout))
+        return str(store), store
+    if options.storage_class:
+        from pytest_k8sha.probes.volume_store import volume_store
+
+        cluster = environment.cluster(options.cluster)
+        where = cluster.create_namespace("k8sha-drill"), options.storage_class, options.node
+        volume = stack.enter_context(volume_store(cluster, *where, options.timeout))
+        return f"a volume of {volume}, whose pod is deleted as soon as its node is not ready", volume
     if options.database:
         namespace = options.namespace or "default"
         systems = operators.discover(environment.cluster(options.cluster), [namespace])

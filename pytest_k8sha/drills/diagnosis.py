@@ -118,7 +118,7 @@ class _Search:
             return []
         names = [name for client in clients for name in (*_SERVICE_URL.findall(client.url), client.namespace)]
         names += [probe.namespace or "default"] if probe and probe.ready else []
-        names += [ledger.namespace or "default"] if ledger and ledger.database else []
+        names += [ledger.namespace or "default"] if ledger and (ledger.database or ledger.store) else []
         names += [step.namespace for _, step in walk(self._spec)]
         names += [target.namespace for run in self._context.experiments.copy() for target in run.report.targets]
         names += [obj["metadata"].get("namespace", "") for objects in drill.manifests.values() for obj in objects]

@@ -97,12 +97,15 @@ class Probe(_Client):
 
 
 class Ledger(_Client):
-    """Where the drill writes to measure data loss: one of url, api, database and failover."""
+    """Where the drill writes to measure data loss: one of url, api, database, failover, store and storage_class."""
 
     url: str = Field(default="", description="a service that supports PUT URL/BOOK/NUMBER and GET URL/BOOK")
     api: bool = Field(default=False, description="ConfigMaps in a namespace of the drill")
     database: bool = Field(default=False, description="a table in the PostgreSQL cluster of `namespace`")
     failover: bool = Field(default=False, description="the service of the failover plan")
+    store: str = Field(default="", description="a temporary bucket in this system of `namespace`, such as minio")
+    storage_class: str = Field(default="", description="a file on a new volume of this StorageClass; needs `node`")
+    node: str = Field(default="", description="the node that first mounts the volume of `storage_class`")
 
 
 class SiteLoss(_Part):

@@ -20,6 +20,7 @@ from pytest_k8sha.failover import plan as failover_plan
 from pytest_k8sha.kube import kubeconfig, manifests
 from pytest_k8sha.model import Impact
 from pytest_k8sha.notifications.receivers import resolve
+from pytest_k8sha.probes import ledger_stores
 from pytest_k8sha.probes.objective import Clause, Objective
 from pytest_k8sha.probes.pod_target import check_askable
 from pytest_k8sha.probes.target import Target
@@ -156,13 +157,19 @@ class Validation:
 
     def _ledger(self) -> None:
         if ledger := self.drill.spec.ledger:
-            _exactly_one(ledger, "url", "api", "database", "failover")
+            _exactly_one(ledger, "url", "api", "database", "failover", "store", "storage_class")
+            if bool(ledger.storage_class) != bool(ledger.node):
+                raise UsageError(
+                    "`storage_class` and `node` need each other", remedy="name the node that the drill stops"
+                )
+            if ledger.store:
+                ledger_stores.store_by_name(ledger.store)
             if ledger.failover:
                 self._members()
             elif ledger.url:
                 _http.checked(ledger.url)
             else:
-                self._allow(ledger.cluster, Impact.DISRUPT if ledger.database else Impact.EXERCISE)
+                self._allow(ledger.cluster, Impact.DISRUPT if ledger.database or ledger.store else Impact.EXERCISE)
 
     def _need_requests(self) -> None:
         if not (self.drill.spec.probe or self.drill.spec.ledger or self.invalid & {"probe", "ledger"}):

@@ -7,3 +7,4 @@ ACTION, HOME, PATCH, BOOK = "failover-plan", "failover-home", "failover-object",
 
 TABLES = "database-tables"
 """Drops the test tables of a database."""
+STOPPED_CONTAINER, OUT_OF_SERVICE = "stopped-container", "out-of-service"

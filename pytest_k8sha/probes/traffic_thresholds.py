@@ -65,6 +65,10 @@ DEFAULTS: Mapping[str, TrialThreshold] = {
     ),
     "sessions": TrialThreshold(BRIEF_OUTAGE, 60.0, "as for kill"),
     "storage": TrialThreshold("", 60.0, "60 s: a cloud disk is created and attached in half that time"),
+    "volume": TrialThreshold(
+        "", 180.0, "180 s: 75 s to notice the lost node, as for zone, and the rest to detach, attach and mount a disk"
+    ),
+    "objects": TrialThreshold("", 60.0, "60 s: three readiness probes of 10 s, and as long again for the servers"),
     "agents": TrialThreshold(NO_ERRORS, 60.0, "no error: the rules stay in the kernel; 60 s as for delete"),
     "scale": TrialThreshold(
         "", 120.0, "120 s: twice the minute that a metric takes, an autoscaler sync period, and a pod start"

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.errors import EnvironmentFailure, RequestError, UsageError
+from pytest_k8sha.fleet import undo_names
 from pytest_k8sha.fleet.undo import UNDO_HANDLERS, OutOfClusterUndo
 from pytest_k8sha.fleet.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES, MARK, PATCH, TABLES
 
@@ -37,6 +38,18 @@ def _drop_tables(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.databases.pod_database import drop_journalled_tables
 
     drop_journalled_tables(cluster, undo)
+
+
+def _restart_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+    from pytest_k8sha.chaos.stopped_containers import restart
+
+    restart(cluster, undo)
+
+
+def _remove_out_of_service_taint(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+    from pytest_k8sha.chaos.out_of_service import remove_taint
+
+    remove_taint(cluster, undo)
 
 
 def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
@@ -90,6 +103,8 @@ _CORE_HANDLERS: Ways = {
     COMMAND: _run_command,
     TABLES: _drop_tables,
     MARK: _remove_marker,
+    undo_names.STOPPED_CONTAINER: _restart_container,
+    undo_names.OUT_OF_SERVICE: _remove_out_of_service_taint,
     IMAGES: _remove_init_container,
     ACTION: OutOfClusterUndo(_run_action),
     HOME: OutOfClusterUndo(_fail_back, last=True),

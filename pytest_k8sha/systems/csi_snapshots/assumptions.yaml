@@ -2,7 +2,7 @@ system: CSI volume snapshots
 source: https://github.com/kubernetes-csi/external-snapshotter
 versions: [v6.0.0, v8.6.0]
 groups: [snapshot.storage.k8s.io]
-page: stateful.md
+page: storage.md
 read: VolumeSnapshots, their contents and classes
 assumed:
   default_class:

@@ -2,8 +2,8 @@ system: MinIO Operator
 source: https://github.com/minio/operator
 versions: [v5.0.0, v7.1.1]
 groups: [minio.min.io]
-page: stateful.md
-read: the pools, the drives and the health of each Tenant
+page: storage.md
+read: the pools, the drives and the health of each Tenant; with or without the operator, `mc admin info` of the servers
 assumed:
   healthy:
     is: green
@@ -17,5 +17,13 @@ assumed:
     is: servers
     at: pkg/apis/minio.min.io/v2/types.go
     says: the servers of one pool; an object is in one pool alone
+  write_quorum:
+    is: StandardSCParity
+    at: https://github.com/minio/minio/blob/827004cd6d3da8f49a5320c94ae74ae128156ed6/cmd/erasure-server-pool.go
+    says: a read needs the data drives of an erasure set; a write needs one more if their number equals the parity
+  credentials:
+    is: [MINIO_ROOT_USER, MINIO_ROOT_PASSWORD, MINIO_ROOT_USER_FILE, MINIO_ROOT_PASSWORD_FILE, MINIO_CONFIG_ENV_FILE]
+    at: https://github.com/minio/minio/blob/827004cd6d3da8f49a5320c94ae74ae128156ed6/internal/config/constants.go
+    says: the variables from which a server, and the client in its container, get the root credentials
 not_judged:
-- MinIO without its operator, and the parity that a Tenant sets for its storage classes
+- site replication, the healing of a replaced drive, and storage classes other than STANDARD

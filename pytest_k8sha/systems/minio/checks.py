@@ -1,10 +1,11 @@
-"""Checks the servers and drives of MinIO tenants. Read-only."""
+"""Lists the checks of MinIO, and checks the servers and drives of the operator's tenants (read-only)."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, Storage
+from pytest_k8sha.systems.minio.server_loss import check_server_loss
 from pytest_k8sha.workloads.resource_checks import Problem, combine, resource_check
 
 if TYPE_CHECKING:
@@ -60,4 +61,4 @@ def check_tenants(tenant: Object) -> list[Problem]:
     return combine(_TENANTS.wrong(tenant), _TENANTS.remedy)
 
 
-CHECKS = [check_tenants]
+CHECKS = [check_tenants, check_server_loss]

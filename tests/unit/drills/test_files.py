@@ -86,10 +86,10 @@ def test_drill_that_could_not_show_its_claim_is_refused(tmp_path: Path, body: st
 
 
 def test_bundled_drills_are_valid() -> None:
-    """The ten bundled drills pass the check and the published schema."""
+    """The bundled drills pass the check and the published schema."""
     paths = sorted(bundled("fixtures", "drills").glob("*.drill.yaml"))
     validator = jsonschema.Draft202012Validator(schema.of("drill"))
-    assert len(paths) == 10
+    assert len(paths) == 11
     for path in paths:
         validator.validate(yaml.safe_load(path.read_text()))
         assert files.load(path).duration(longest=False) > 0

@@ -1,0 +1,177 @@
+"""The trial for a store with a quorum: its servers are stopped one after the other during writes and reads.
+
+One lost server must stop nothing. A second may stop the requests that no longer have their quorum. No acknowledged
+object may ever be lost.
+"""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha import _clock
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.chaos.stopped_containers import stopped
+from pytest_k8sha.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.fleet import helper_pods
+from pytest_k8sha.kube.objects import name_of
+from pytest_k8sha.probes import thresholds
+from pytest_k8sha.probes.ledger_reader import LedgerReader
+from pytest_k8sha.probes.measurement import Measurement
+from pytest_k8sha.probes.outage import Fault, Outage
+from pytest_k8sha.probes.writer import Writer
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.probes.ledger import Ledger
+    from pytest_k8sha.probes.writes import Record
+
+RATE = 2.0
+"""Writes per second, and at most as many reads."""
+
+REQUEST_TIMEOUT = 5.0
+"""Seconds for one request, including the retries of the client."""
+
+RESTART_TIMEOUT = 300.0
+PHASES = ("one server lost", "two servers lost")
+
+
+@dataclass(frozen=True)
+class Remedies:
+    """The remedies for a missing ``quorum``, for requests that fail despite it (``routing``), and for lost objects."""
+
+    quorum: str
+    routing: str
+    durability: str
+
+
+class QuorumStore(Writer, Protocol):
+    """An empty store that the trial may fill. Its ``str`` is the subject of the findings."""
+
+    def get(self, seq: int) -> Sequence[Record]:
+        """Reads one object as a client would; empty if that fails. Raises `K8shaError` if no request was sent."""
+
+    def download(self, numbers: Sequence[int]) -> tuple[list[Record], str]:
+        """Reads from a running server directly. Returns the objects, and an error unless all others do not exist."""
+
+    def margin(self, lost: Collection[str], operation: str) -> tuple[bool, str]:
+        """Returns whether ``reads`` or ``writes`` have their quorum without these pods, and the figures."""
+
+    def require_client(self) -> None:
+        """Raises `K8shaError` if no request can be sent, so that failed requests say nothing about the servers."""
+
+
+class ServerLossTrial:
+    """Requests must succeed again within ``limit`` seconds of each fault. The caller holds the `ClusterLock`."""
+
+    def __init__(self, store: QuorumStore, ledger: Ledger, judge: Judge, limit: float, remedies: Remedies) -> None:
+        self._store, self._ledger, self._judge, self._limit, self._remedies = store, ledger, judge, limit, remedies
+        self._reader = LedgerReader(ledger, store.get, RATE)
+        self._samples = {"writes": ledger.samples, "reads": self._reader.samples.copy}
+
+    def run(self, cluster: Cluster, victims: Sequence[tuple[Object, Object]]) -> None:
+        """``victims`` are one or two pods, each with the container of its server."""
+        lost: list[Object] = []
+        with Measurement() as measurement:
+            measurement.add_ledger(self._ledger, self._store, rate=RATE, threads=4)
+            measurement.enter_context(self._reader)
+            if not self._await(Fault("the start", _clock.now(), _clock.now()), self._samples):
+                raise Inconclusive("requests fail without a fault; check the Service and its NetworkPolicies")
+            with ExitStack() as faults:
+                for pod, container in victims:
+                    fault = faults.enter_context(stopped(cluster, pod, container["name"]))
+                    lost.append(pod)
+                    self._hold(container)
+                    if not self._judge_loss(fault, [name_of(pod) for pod in lost]):
+                        break
+            if len(lost) == 1:
+                reason = "one lost server already stops requests" if victims[1:] else "it has too few servers"
+                self._judge.skip(f"{self._store}: {PHASES[1]}", reason)
+            helper_pods.wait_for(cluster, lost, what="the servers are ready again", timeout=RESTART_TIMEOUT)
+            self._judge_restart()
+        for operation, samples in self._samples.items():
+            if (outage := Outage(samples()).longest).bounded:
+                name = f"{self._store}: longest time without {operation}"
+                self._judge.measure(name, outage.hi, "s", outage.lo, outage.hi)
+        self._verify("after the restart")
+
+    def _hold(self, container: Object) -> None:
+        """Waits until requests that hang have timed out, and readiness probes have noticed the loss."""
+        probe = container.get("readinessProbe") or {}
+        detection = probe.get("periodSeconds", 0) * probe.get("failureThreshold", 0)
+        _clock.pause(min(self._limit, 2 * REQUEST_TIMEOUT + detection))
+
+    def _judge_loss(self, fault: Fault, lost: list[str]) -> bool:
+        """Returns whether all required requests succeed."""
+        phase, failed = PHASES[len(lost) - 1], False
+        margins = {operation: self._store.margin(lost, operation) for operation in self._samples}
+        self._await(fault, [operation for operation, (has_quorum, _) in margins.items() if has_quorum])
+        stopped_pods = f"{' and '.join(lost)} {'were' if lost[1:] else 'was'} stopped"
+        for operation, (has_quorum, figures) in margins.items():
+            subject = f"{self._store}: {operation}, {phase}"
+            observation = f"{operation} failed while {stopped_pods}; {figures}"
+            if self._has_recovered(subject, fault, operation):
+                continue
+            if has_quorum or len(lost) == 1:
+                remedy = self._remedies.routing if has_quorum else self._remedies.quorum
+                code = f"{'unavailable' if has_quorum else 'no-quorum'}:{operation}"
+                self._judge.bad(subject, seen=observation, remedy=remedy, code=code)
+                failed = True
+            else:
+                self._judge.ok(subject, f"{observation}, so this is correct")
+        if margins["reads"][0]:
+            self._verify(phase)
+        else:
+            self._judge.skip(f"{self._store}: objects, {phase}", margins["reads"][1])
+        return not failed
+
+    def _judge_restart(self) -> None:
+        ready = Fault("the restart", _clock.now(), _clock.now())
+        self._await(ready, self._samples)
+        for operation in self._samples:
+            subject = f"{self._store}: {operation}, after the restart"
+            if not self._has_recovered(subject, ready, operation):
+                observation = f"{operation} still failed {self._limit:g} s after all servers were ready again"
+                self._judge.bad(
+                    subject, seen=observation, remedy=self._remedies.durability, code=f"not-recovered:{operation}"
+                )
+
+    def _has_recovered(self, subject: str, fault: Fault, operation: str) -> bool:
+        """Returns whether requests succeed again, and if so compares the time that this took with the limit."""
+        recovery = Outage(self._samples[operation]()).recovery_of(fault)
+        if recovery.bounded:
+            thresholds.within(self._judge, subject, recovery, self._limit, self._remedies.routing)
+        else:
+            self._store.require_client()
+        return recovery.bounded
+
+    def _await(self, fault: Fault, operations: Collection[str]) -> bool:
+        def is_steady() -> bool:
+            return all(Outage(self._samples[operation]()).recovery_of(fault).bounded for operation in operations)
+
+        with suppress(WaitTimeout):
+            timeout = self._limit + REQUEST_TIMEOUT
+            return eventually(is_steady, what="requests succeed", timeout=timeout, interval=0.5, growth=1.0)
+        return False
+
+    def _verify(self, phase: str) -> None:
+        """Compares the hash of each acknowledged object."""
+        numbers, deadline = [attempt.seq for attempt in self._ledger.acknowledged()], _clock.Deadline(self._limit)
+        records, error = self._store.download(numbers)
+        while error and not deadline.passed:
+            _clock.pause(1.0)
+            records, error = self._store.download(numbers)
+        subject, remedy = f"{self._store}: objects, {phase}", self._remedies.durability
+        if error:
+            observation = f"acknowledged objects could not be read for {self._limit:g} s: {error}"
+            self._judge.bad(subject, seen=observation, remedy=remedy, code="objects-unreadable")
+            return
+        loss = self._ledger.with_outcomes_of({*numbers}).compare(records)
+        self._judge.measure(f"{subject}: lost or altered", len(loss.lost) + len(loss.corrupt), "objects")
+        code = "data-altered" if loss.corrupt else "objects-lost"
+        self._judge.that(loss.clean, subject, seen=str(loss), remedy=remedy, code=code)

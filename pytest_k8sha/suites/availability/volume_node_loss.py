@@ -1,0 +1,280 @@
+"""Powers off the node of a pod that writes to a volume, and measures when the data is back on another node.
+
+Left alone, Kubernetes does not do that in useful time. It evicts the pod after 300 s, the pod then stays Terminating
+and keeps its volume, and a volume whose pod is gone is detached by force only after another 6 minutes. The trial
+shortens these steps to measure the storage, and its findings say so.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.chaos import out_of_service
+from pytest_k8sha.chaos.faults import node_fault
+from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.fleet import helper_pods
+from pytest_k8sha.kube.objects import is_ready, is_serving, name_of, value_at
+from pytest_k8sha.probes import failure_domains, thresholds
+from pytest_k8sha.probes.ledger import Ledger
+from pytest_k8sha.probes.measurement import Measurement, read_back
+from pytest_k8sha.probes.outage import Fault, Outage, span
+from pytest_k8sha.probes.volume_store import volume_store
+from pytest_k8sha.suites.availability import control_sets
+from pytest_k8sha.workloads import node_affinity, taints
+from pytest_k8sha.workloads.inventory import is_judged
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.probes.interval import Interval
+    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.probes.volume_store import VolumeStore
+    from pytest_k8sha.probes.writer import LedgerWriter
+
+RATE = 5.0
+"""Writes per second to each volume."""
+
+BASELINE = 10.0
+"""Seconds of writes before the fault."""
+
+NOTICE_TIMEOUT = 120.0
+"""Seconds for the cluster to report that the node is not ready."""
+
+DETACH_WAIT = 15.0
+"""Seconds that the storage system gets to release a volume by itself, after the node is reported as not ready."""
+
+UNASSISTED_LIMIT = 480.0
+"""From this time limit on, in seconds, the trial waits for the forced detach instead of tainting the node."""
+
+_STEADY_MARGIN = 5.0
+_STORAGE = "storage.k8s.io/v1"
+_REPLICATED = "use a StorageClass whose volumes are replicated synchronously, or stored outside the nodes"
+
+
+@dataclass
+class _Case:
+    """The volume of one class. ``is_held``: it stayed attached to the lost node."""
+
+    store: VolumeStore
+    writer: LedgerWriter
+    volume: str
+    is_held: bool = False
+
+    def recovery(self, fault: Fault) -> Interval:
+        return Outage(self.writer.ledger.samples()).recovery_of(fault)
+
+
+@check(
+    "AVL-VOL-003",
+    "When a node is lost, its volumes are back on another node in time, with every acknowledged write",
+    severity="high",
+    impact="disrupt",
+    why="A pod can be replaced anywhere, but its volume may be bound to the lost node, or come back with old data.",
+    remedy="Use a StorageClass whose volumes are replicated synchronously, or stored outside the nodes.",
+    controls=control_sets.RECOVERY,
+    requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
+)
+def check_volume_node_loss(
+    cluster: Cluster,
+    namespace: str,
+    namespaces: list[str],
+    demands: Mapping[str, TrialThreshold],
+    private_folder: Path,
+    judge: Judge,
+) -> None:
+    lose_node(cluster, judge, namespace, classes_in_use(cluster, namespaces), demands["volume"].within, private_folder)
+
+
+def classes_in_use(cluster: Cluster, namespaces: Collection[str]) -> list[str]:
+    """Returns the StorageClasses of the claims in the namespaces, or in all but the system namespaces. Raises
+    `NotEvaluated` if there is none."""
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
+    names = {
+        claim["spec"].get("storageClassName")
+        for namespace in namespaces or [""]
+        for claim in claims.list(namespace)
+        if is_judged(claim["metadata"]["namespace"], namespaces)
+    }
+    if not (used := sorted(filter(None, names))):
+        raise NotEvaluated("no claim uses a StorageClass", remedy="create a claim of the class that you want to test")
+    return used
+
+
+def lose_node(
+    cluster: Cluster, judge: Judge, namespace: str, classes: Sequence[str], limit: float, folder: Path
+) -> None:
+    """Tests a new volume of each class, in the run's ``namespace``. All share one loss of a node, and each must accept
+    writes again within ``limit`` seconds."""
+    node, other_nodes = _choose_node(cluster)
+    with Measurement() as measurement:
+        cases = []
+        for name in classes:
+            try:
+                if case := _start(cluster, judge, measurement, (namespace, name, node), other_nodes, folder):
+                    cases.append(case)
+            except NotEvaluated as error:
+                judge.skip(f"StorageClass {name}", str(error))
+            except K8shaError as error:
+                judge.unsure(f"StorageClass {name}", str(error))
+        if cases:
+            _clock.pause(BASELINE)
+            _run(cluster, judge, cases, node, limit)
+
+
+def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
+    """Returns the worker with the fewest pods, and the other nodes that accept pods."""
+    nodes = [node for node in cluster.resource("v1", "Node").list() if is_ready(node) and taints.admits(node, [])]
+    workers = {name_of(node) for node in nodes} - failure_domains.control_planes(nodes)
+    if not workers or not nodes[1:]:
+        raise NotEvaluated("the trial needs a worker node and one more node that are ready and have no taints")
+    pods = Counter(pod["spec"].get("nodeName") for pod in cluster.resource("v1", "Pod").list())
+    chosen = min(sorted(workers), key=pods.__getitem__)
+    return chosen, [node for node in nodes if name_of(node) != chosen]
+
+
+def can_mount(volume: Object, node: Object) -> bool:
+    """Whether the node matches the nodeAffinity of a PersistentVolume."""
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": value_at(volume, "spec.nodeAffinity.required")}
+    return node_affinity.matches({"affinity": {"nodeAffinity": required}}, node)
+
+
+def _start(
+    cluster: Cluster,
+    judge: Judge,
+    measurement: Measurement,
+    where: tuple[str, str, str],
+    other_nodes: list[Object],
+    folder: Path,
+) -> _Case | None:
+    """Starts the writes to a volume. Returns None after reporting a volume that no other node can mount."""
+    _, name, node = where
+    if cluster.resource(_STORAGE, "StorageClass").get(name)["provisioner"] == "kubernetes.io/no-provisioner":
+        raise NotEvaluated("it has no provisioner, so the trial cannot get a volume of its own")
+    with ExitStack() as stack:
+        store = stack.enter_context(volume_store(cluster, *where))
+        volume = cluster.resource("v1", "PersistentVolume").get(store.claim()["spec"]["volumeName"])
+        if not any(can_mount(volume, other) for other in other_nodes):
+            judge.bad(
+                store,
+                seen=f"its volume is bound to node {node}: the nodeAffinity of the PersistentVolume matches no other "
+                "node that accepts pods, so the data is unavailable while that node is down; no node was stopped",
+                remedy=f"{_REPLICATED}; for a zonal disk, add a node to its zone. If the application replicates its "
+                "own data, accept this finding",
+                code="volume-bound-to-node",
+            )
+            return None
+        ledger = Ledger.open(folder / f"{store.name}.jsonl")
+        writer = stack.enter_context(measurement.writing(ledger, store, rate=RATE, threads=1))
+        try:
+            eventually(ledger.acknowledged, what="a write is acknowledged", timeout=60)
+        except WaitTimeout as error:
+            raise Inconclusive("a pod without root privileges cannot write to its volume") from error
+        measurement.enter_context(stack.pop_all())
+    return _Case(store, writer, name_of(volume))
+
+
+def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: float) -> None:
+    experiment = node_fault(cluster, "volume-node-loss", "stop", [node], prove_within=NOTICE_TIMEOUT)
+    with experiment.judged(judge), ExitStack() as stack:
+        fault, noticed = Fault(f"{node} is powered off", *experiment.report.injected), _clock.now()
+
+        def wait(seconds: float) -> None:
+            with suppress(WaitTimeout):
+                eventually(
+                    lambda: all(case.recovery(fault).bounded for case in cases),
+                    what="the volumes accept writes on another node",
+                    timeout=max(seconds, 0.1),
+                    interval=0.5,
+                    growth=1.0,
+                )
+
+        wait(DETACH_WAIT)
+        attached = _attached_volumes(cluster, node)
+        for case in cases:
+            case.is_held = case.volume in attached and not case.recovery(fault).bounded
+        tainted_after = None
+        if limit < UNASSISTED_LIMIT and any(case.is_held for case in cases):
+            stack.enter_context(out_of_service.tainted(cluster, node))
+            tainted_after = _clock.now() - fault.start
+        wait(span(fault).hi + limit + _STEADY_MARGIN - _clock.now())
+        for case in cases:  # before the node is back, which could complete a lagging copy
+            try:
+                steps = describe_steps(node, noticed - fault.start, tainted_after, is_held=case.is_held)
+                _judge(judge, case, fault, steps, limit)
+            except K8shaError as error:
+                judge.unsure(case.store, str(error))
+
+
+def _attached_volumes(cluster: Cluster, node: str) -> set[str]:
+    attachments = [a["spec"] for a in cluster.resource(_STORAGE, "VolumeAttachment").list()]
+    return {spec["source"].get("persistentVolumeName", "") for spec in attachments if spec["nodeName"] == node}
+
+
+def describe_steps(node: str, noticed_after: float, tainted_after: float | None, *, is_held: bool) -> str:
+    """Describes what the trial did, and how a workload with default settings differs. Times are in seconds."""
+    steps = (
+        f"{node} was powered off, and was reported as not ready after {noticed_after:.0f} s. The test pod was deleted "
+        "then; by default a pod is evicted 300 s later, and stays Terminating until its deletion is forced"
+    )
+    if not is_held:
+        return steps
+    if tainted_after is None:
+        return f"{steps}. The volume stayed attached, and the trial waited for the forced detach (6 min by default)"
+    return (
+        f"{steps}. The volume stayed attached, so the trial tainted the node with {out_of_service.KEY} after "
+        f"{tainted_after:.0f} s; without that taint, Kubernetes detaches it after 6 min at the earliest"
+    )
+
+
+def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) -> None:
+    store, recovery = case.store, case.recovery(fault)
+    pods = store.pods()
+    if not recovery.bounded:
+        waiting = "; ".join(helper_pods.explain(pod) for pod in pods if not is_serving(pod))
+        if not (waiting or pods):
+            raise Inconclusive(f"no replacement pod was created: {store.events()}")
+        if not waiting:
+            store.read()  # raises if it is exec that fails, and not the volume
+        judge.bad(
+            store,
+            seen=f"the volume accepted no writes on another node within {limit:g} s "
+            f"({store.events() or waiting or 'it is mounted'}). {steps}",
+            remedy="read the logs of the CSI driver; run its controller with two replicas on different nodes, and keep "
+            "the copies of each volume on different nodes",
+            code="volume-not-recovered",
+        )
+        return
+    nodes = ", ".join(pod["spec"]["nodeName"] for pod in pods if is_serving(pod))
+    judge.ok(store, f"the volume accepts writes on {nodes}. {steps}")
+    remedy = "find the slow step in the events of the pod and the logs of the CSI driver"
+    thresholds.within(judge, f"{store}: time until the data is back", recovery, limit, remedy, name=str(store))
+    case.writer.stop()
+    loss = case.writer.ledger.compare(read_back(store), inject=span(fault))
+    judge.measure(f"{store}: writes lost", len(loss.lost), "writes")
+    observation = str(loss)
+    if loss.lost:
+        rpo = loss.rpo(span(fault))
+        if rpo.bounded:
+            judge.measure(f"{store}: RPO", rpo.hi, "s", rpo.lo, rpo.hi)
+        observation += (
+            f"; the data ends {rpo} s before the fault" if rpo.bounded else "; the volume came back without them"
+        )
+    judge.that(
+        loss.clean,
+        f"{store}: acknowledged writes",
+        seen=observation,
+        rule="every write that was acknowledged after fsync is present and unchanged",
+        remedy=_REPLICATED,
+        name=str(store),
+        code="writes-lost" if loss.lost else "data-altered",
+    )

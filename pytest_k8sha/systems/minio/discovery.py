@@ -1,0 +1,120 @@
+"""Finds MinIO by what its pods run, with or without the operator, and asks which servers belong together."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.errors import Inconclusive, K8shaError
+from pytest_k8sha.kube.objects import is_being_deleted, is_terminated, name_of, owner_of, value_at
+from pytest_k8sha.systems.minio.client import ALIAS, Client
+from pytest_k8sha.systems.minio.layout import Layout
+from pytest_k8sha.workloads.inventory import is_judged
+from pytest_k8sha.workloads.pod_access import Route, route_to
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.resources import Object
+
+DEFAULT_PORT = 9000
+_SERVER_COMMAND = re.compile(r"\bminio\s+(?:-\S+\s+(?:[^-\s]\S*\s+)?)*server\b")
+_ADDRESS = re.compile(r"(?:--address[=\s]+|\bMINIO_ADDRESS=)\S*:(\d+)|\bMINIO_API_PORT_NUMBER=(\d+)")
+
+
+def server_container(pod_spec: Object) -> Object | None:
+    """Returns the container that runs ``minio server``: by its command, or by its image if that starts the server."""
+    for container in pod_spec["containers"]:
+        arguments = [*(container.get("command") or []), *(container.get("args") or [])]
+        is_minio_image = re.split(r"[:@]", container.get("image", "").rpartition("/")[2])[0] == "minio"
+        if _SERVER_COMMAND.search(" ".join(arguments)) or (is_minio_image and (not arguments or "server" in arguments)):
+            return dict(container)
+    return None
+
+
+def api_port(container: Object) -> int:
+    variables = [f"{variable['name']}={variable.get('value')}" for variable in container.get("env") or []]
+    match = _ADDRESS.search(" ".join([*(container.get("command") or []), *(container.get("args") or []), *variables]))
+    return int(match[1] or match[2]) if match else DEFAULT_PORT
+
+
+@dataclass(frozen=True)
+class Minio:
+    """One deployment: the servers that share their objects. ``pods`` are all MinIO pods of its namespace, and
+    ``contact`` is the one that reported the layout."""
+
+    cluster: Cluster
+    namespace: str
+    pods: Mapping[str, Object]
+    contact: str
+    scheme: str
+    layout: Layout
+
+    def __str__(self) -> str:
+        return f"MinIO {self.namespace}/{owner_of(self.pods[self.contact]).get('name') or self.contact}"
+
+    def container(self, server: str) -> Object:
+        return server_container(self.pods[server]["spec"]) or {}
+
+    def client(self, server: str, address: str = "") -> Client:
+        """Returns the client in a server's pod. It connects to ``address``, or else to that server."""
+        client = _local_client(self.cluster, self.pods[server], self.scheme)
+        return replace(client, url=f"{self.scheme}://{address}") if address else client
+
+    def route(self) -> Route | None:
+        container, services = self.container(self.contact), self.cluster.resource("v1", "Service").list(self.namespace)
+        return route_to(services, self.pods, self.layout.servers, container, api_port(container))
+
+
+def discover(cluster: Cluster, namespaces: Collection[str]) -> tuple[list[Minio], dict[str, K8shaError]]:
+    """Returns the deployments in the namespaces, or in all but the system namespaces, and the error of each server pod
+    that belongs to none of them."""
+    by_namespace: dict[str, dict[str, Object]] = {}
+    for pod in (pod for namespace in namespaces or [""] for pod in cluster.resource("v1", "Pod").list(namespace)):
+        namespace, is_gone = pod["metadata"]["namespace"], is_terminated(pod) or is_being_deleted(pod)
+        if is_judged(namespace, namespaces) and not is_gone and server_container(pod["spec"]):
+            by_namespace.setdefault(namespace, {})[name_of(pod)] = pod
+    deployments, errors = list[Minio](), dict[str, K8shaError]()
+    for namespace, pods in by_namespace.items():
+        assigned, failed = set[str](), {}
+        for name in sorted(pods):
+            try:
+                if name not in assigned:
+                    deployments.append(Minio(cluster, namespace, pods, name, *_ask(cluster, pods, name)))
+                    assigned.update(deployments[-1].layout.servers)
+            except K8shaError as error:
+                failed[name] = error
+        errors |= {f"Pod {namespace}/{name}": error for name, error in failed.items() if name not in assigned}
+    return deployments, errors
+
+
+def _local_client(cluster: Cluster, pod: Object, scheme: str) -> Client:
+    container = server_container(pod["spec"]) or {}
+    url = f"{scheme}://127.0.0.1:{api_port(container)}"
+    return Client(cluster, pod["metadata"]["namespace"], name_of(pod), container["name"], url)
+
+
+def _ask(cluster: Cluster, pods: Mapping[str, Object], name: str) -> tuple[str, Layout]:
+    """Returns the URL scheme of a server and the layout that it reports. The response is not kept or quoted, because
+    it includes the server's environment variables."""
+    by_ip, errors = {value_at(pod, "status.podIP"): pod_name for pod_name, pod in pods.items()}, []
+
+    def pod_name(endpoint: str) -> str:
+        host = endpoint.rpartition(":")[0].strip("[]")
+        return by_ip.get(host) or host.partition(".")[0]
+
+    for scheme in ("http", "https"):
+        done = _local_client(cluster, pods[name], scheme).run("admin", "info", "--json", ALIAS)
+        try:
+            response = json.loads(done.stdout)
+            if error := response.get("error"):
+                errors.append(str(value_at(error, "cause.message") or error)[:200])
+                continue
+            info = response["info"]
+            return scheme, Layout.parse(info, pod_name if len(info["servers"]) > 1 else lambda _: name)
+        except (ValueError, KeyError, TypeError):
+            errors.append(done.stderr or "the response has an unknown format")
+    raise Inconclusive(f"`mc admin info` failed over HTTP ({errors[0]}) and over HTTPS ({errors[1]})")

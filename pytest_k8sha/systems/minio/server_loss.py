@@ -1,0 +1,100 @@
+"""Stops one MinIO server and then a second during writes and reads, unless that is unsafe or its effect is known."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.chaos.lock import ClusterLock
+from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.probes.ledger import Ledger
+from pytest_k8sha.suites.availability.control_sets import RECOVERY
+from pytest_k8sha.suites.availability.store_server_loss import RESTART_TIMEOUT, Remedies, ServerLossTrial
+from pytest_k8sha.systems.minio.bucket import temporary_bucket
+from pytest_k8sha.systems.minio.discovery import discover
+from pytest_k8sha.workloads.pod_access import temporary_volume
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping
+    from pathlib import Path
+
+    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.systems.minio.discovery import Minio
+
+REMEDIES = Remedies(
+    quorum="deploy a new MinIO with four or more servers in one `minio server http://HOST-{0...3}/data` command, each "
+    "with a claim and the default parity; copy the objects with `mc mirror` before you change or delete the old pods",
+    routing="let the Service select every server, and use /minio/health/ready for the readiness probe: the cluster "
+    "endpoints fail on all servers at once",
+    durability="keep each drive on its own claim, and check that nothing deletes its files when the container starts",
+)
+
+
+@check(
+    "AVL-STO-006",
+    "MinIO serves requests when a server is lost, and keeps every acknowledged object when two are lost",
+    severity="critical",
+    impact="disrupt",
+    why="MinIO often holds the backups, and four ready pods do not show that they share their objects.",
+    remedy="Run four or more servers as one deployment, each with its own claim and the default parity.",
+    controls=RECOVERY,
+    requires=["nodes:real"],
+)
+def check_server_loss(
+    cluster: Cluster, namespaces: list[str], demands: Mapping[str, TrialThreshold], private_folder: Path, judge: Judge
+) -> None:
+    lose_servers(cluster, judge, namespaces, demands["objects"].within, private_folder)
+
+
+def lose_servers(cluster: Cluster, judge: Judge, namespaces: Collection[str], limit: float, folder: Path) -> None:
+    """Runs the trial on each deployment in turn. Requests must succeed again within ``limit`` seconds of each fault."""
+    deployments, errors = discover(cluster, namespaces)
+    if not (deployments or errors):
+        raise NotEvaluated("no pod runs `minio server`", remedy="select its namespace with --namespace")
+    for pod, error in errors.items():
+        judge.unsure(pod, str(error))
+    reported: set[tuple[str, str]] = set()
+    for minio in deployments:
+        try:
+            if (minio.namespace, minio.layout.servers[0]) not in reported:
+                with ClusterLock(cluster, "minio", 2 * RESTART_TIMEOUT + 9 * limit):
+                    independent = _test(minio, judge.within(minio.namespace), limit, folder)
+                reported |= {(minio.namespace, pod) for pod in independent}
+        except K8shaError as error:
+            judge.unsure(minio, str(error))
+
+
+def _test(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
+    """Returns the independent servers behind the same Service, which the findings cover too."""
+    layout, route = minio.layout, minio.route()
+    absent = [f"server {name} is not a pod of the namespace" for name in layout.servers if name not in minio.pods]
+    if reasons := [*layout.unhealthy, *absent]:
+        raise Inconclusive(f"no server was stopped, because {'; '.join(reasons[:3])}")
+    survivor = next(server for server in layout.servers if server not in layout.victims())
+    with temporary_bucket(minio, [survivor], route.address if route else "") as bucket:
+        other_pods = [pod for pod in route.pods if pod not in layout.servers] if route else []
+        independent = [pod for pod in other_pods if bucket.is_missing_on(pod)]
+        if problems := dict(_known_problems(minio, independent)):
+            for code, message in problems.items():
+                judge.bad(minio, seen=f"{message}; no server was stopped", remedy=REMEDIES.quorum, code=code)
+            return independent
+        if not route:
+            judge.skip(f"{minio}: Service", f"no Service leads to its API, so all requests went to {survivor}")
+        trial = ServerLossTrial(bucket, Ledger.open(folder / f"{bucket.name}.jsonl"), judge, limit, REMEDIES)
+        trial.run(minio.cluster, [(minio.pods[server], minio.container(server)) for server in layout.victims()])
+    return []
+
+
+def _known_problems(minio: Minio, independent: list[str]) -> Iterator[tuple[str, str]]:
+    """Yields the cause code and message of each problem that needs no fault to be seen."""
+    first, *other_pods = minio.layout.servers
+    if independent:
+        missing = f"a bucket that {first} acknowledged does not exist on {', '.join(independent)}"
+        yield "independent-servers", f"its Service leads to independent servers: {missing}"
+    elif not other_pods:
+        yield "one-server", "it has one server, so no object is available while that is down"
+    for server, path in minio.layout.paths:
+        if volume := temporary_volume(minio.pods[server]["spec"], minio.container(server), path):
+            yield "drives-not-persistent", f"drive {path} of {server} is on {volume}, which is deleted with the pod"
