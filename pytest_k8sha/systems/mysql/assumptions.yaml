@@ -1,0 +1,49 @@
+system: MySQL, MariaDB and Percona Server
+source: https://dev.mysql.com/doc/
+versions: []
+groups: []
+page: databases.md
+read: the role, replication state and tables of each server, with `mysql` or `mariadb` in its pod
+assumed:
+  read_only:
+    is: [read_only, super_read_only]
+    says: an administrator can write despite `read_only`, but not despite `super_read_only`, which MariaDB lacks; seen on MySQL 9.6.0 and MariaDB 10.11.19
+  channels:
+    is: [SHOW REPLICA STATUS, SHOW SLAVE STATUS, SHOW ALL SLAVES STATUS]
+    says: lists the sources of a replica in MySQL 8.0.22 and later, in earlier releases, and in MariaDB; the second was not run
+  group:
+    is: performance_schema.replication_group_members
+    says: lists the members of a replication group; one that cannot reach a majority commits nothing; seen on MySQL 9.6.0
+  component:
+    is: [wsrep_cluster_status, wsrep_cluster_conf_id, wsrep_incoming_addresses]
+    says: a Galera member accepts writes only in a primary component, and the sides of a split differ in their members; seen on Galera 26.4.23
+  end_of_response:
+    is: DELIMITER
+    says: without an argument, the client prints an error with the line number and sends nothing; seen with the clients of MySQL 9.6.0 and MariaDB 10.11.19
+  end_of_dump:
+    is: ["-- Dump completed", SQL_MODE=@OLD_SQL_MODE]
+    says: ends a complete dump, with comments and without; seen with `mysqldump` 9.6.0 and `mariadb-dump` 10.11.19
+  update_time:
+    is: UPDATE_TIME
+    says: in MariaDB, when the last transaction that changed an InnoDB table began (`trx_t::commit_tables`)
+  bitnami_password:
+    is: [MYSQL_ROOT_PASSWORD, MYSQL_MASTER_ROOT_PASSWORD]
+    at: https://github.com/bitnami/charts/blob/0210dd7576227cbd749076a48dedc70ca672758f/bitnami/mysql/templates/secondary/statefulset.yaml
+    says: the root password on a primary and on a replica; with the suffix `_FILE`, its file; MariaDB's names start with `MARIADB_`
+  percona_password:
+    is: /etc/mysql/mysql-users-secret/root
+    says: the root password in the pods of Percona's operators
+  moco_credentials:
+    is: /mysql-credentials/moco-admin-my.cnf
+    text: MyCnfSecretPath
+    at: https://github.com/cybozu-go/moco/blob/0b6f626402a65d5567139fc301ee6348ee1bdea3/cmd/kubectl-moco/cmd/mysql.go
+    says: the client's option file in the pods of MOCO
+  oracle_user:
+    is: localroot
+    at: https://github.com/mysql/mysql-operator/blob/011aa80bcd0de140ce0c69c13ce565248704f6c6/mysqloperator/controller/innodbcluster/cluster_objects.py
+    says: an administrator that needs no password on the socket, in the pods of Oracle's operator
+not_judged:
+- servers whose image has no shell or no client
+- replicas that filter out the test schemas, and servers whose every member replicates from another database
+- physical backups, encrypted dumps, and the formats of mydumper and MySQL Shell
+- MySQL 5.7 and 8, Percona Server, and the images and operators above were not run

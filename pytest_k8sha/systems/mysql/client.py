@@ -1,0 +1,109 @@
+"""Runs SQL in a MySQL or MariaDB container, with the command-line client of its image."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha import _clock
+from pytest_k8sha.databases.client_session import ClientSession
+from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.probes.stores import SqlRefused
+
+if TYPE_CHECKING:
+    from pytest_k8sha.databases.engine import Server
+    from pytest_k8sha.kube.exec_session import ExecSession
+
+FIND_CLIENT = r"""
+client=$(command -v mariadb || command -v mysql) || exit 127
+"""
+
+BATCH = r"""
+exec "$client" "$@" --batch --column-names --line-numbers --unbuffered --force --skip-reconnect \
+  --default-character-set=utf8mb4 --init-command='SET autocommit = 1' 3>&2 2>&1
+"""
+"""Runs the client with the script's arguments. It continues after an error, and prints errors among the rows.
+Descriptor 3 keeps the original standard error open, because containerd closes the input when an output is closed."""
+
+LOG_IN = r"""
+attempt() { said=$("$client" "$@" --connect-timeout=5 --execute='DO 0' 2>&1 < /dev/null); }
+socket='--host=localhost --protocol=socket' tcp="--host=127.0.0.1 --protocol=tcp ${login_port:+--port=$login_port}"
+password=$login_password secret=/etc/mysql/mysql-users-secret/root moco=/mysql-credentials/moco-admin-my.cnf
+[ -n "$password" ] || [ ! -r $secret ] || password=$(cat $secret)
+[ -n "$password" ] || password=$(first_of MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD \
+  MARIADB_MASTER_ROOT_PASSWORD MYSQL_MASTER_ROOT_PASSWORD)
+[ -z "$password" ] || export MYSQL_PWD="$password"
+set -- "--user=${login_user:-${MARIADB_ROOT_USER:-${MYSQL_ROOT_USER:-root}}}"
+[ -n "$login_user$password" ] || [ ! -r $moco ] || set -- --defaults-extra-file=$moco
+if [ -z "$login_port" ] && attempt "$@" $socket; then set -- "$@" $socket
+elif error=${said:-} && attempt "$@" $tcp; then set -- "$@" $tcp
+else
+  case $error in '' | *'ERROR 2002'*) error=$said ;; esac
+  if [ -z "$login_user$password" ] && attempt --user=localroot $socket; then set -- --user=localroot $socket
+  else printf '%s\n' "$error" >&2; exit 1
+  fi
+fi
+"""
+"""Finds credentials that work, and leaves the client's options in ``$@``. The host is always named, because
+``MYSQL_HOST`` or an option file could lead to another server. See ``assumptions.yaml`` for the images and operators."""
+
+CONNECT = FIND_CLIENT + LOG_IN + BATCH
+
+_ERROR = re.compile(r"ERROR(?: (?P<code>\d+))?(?: \(\w+\))?(?: at line (?P<line>\d+))?: ?(?P<text>.*)")
+
+_REJECTED = frozenset({1044, 1045, 1048, 1049, 1064, 1142, 1146, 1193, 1227, 1290, 1792, 1836})
+"""Errors that precede a commit: access denied, NULL value, unknown name, syntax, and read-only mode.
+
+After any other error a write may exist on other members. Galera reports a commit that a partition interrupted as a
+deadlock (1213), or as "not ready" (1047) if it has retried it. Group Replication reports it as 3100."""
+
+
+class MysqlClient(ClientSession):
+    """Statements must be one line. The first row of a result has the column names, and all values are strings."""
+
+    program = "mysql or mariadb client"
+    ping = "DO 0"
+
+    _counted: ExecSession | None = None
+    _line = 0
+
+    @classmethod
+    def of(cls, server: Server, script: str, timeout: float) -> MysqlClient:
+        """Returns a client that the shell script starts in the server's container."""
+        client, command = server.cluster.client, server.login.shell(script)
+        return cls(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
+
+    def rows(self, statement: str) -> list[dict[str, str]]:
+        """Returns each row by column name, in lower case."""
+        names, *rows = self(statement) or [()]
+        return [dict(zip((name.lower() for name in names), row, strict=True)) for row in rows]
+
+    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+        # The client has no echo command, and a SELECT needs the server. DELIMITER without an argument makes the client
+        # itself print an error with its line number, which marks the end of the response.
+        self._line = (self._line if session is self._counted else 0) + 2
+        self._counted, text, deadline = session, f"{statement};\nDELIMITER\n".encode(), _clock.Deadline(timeout)
+        failure = None
+        while True:
+            printed, rest = session.ask(text, b"ERROR", max(deadline.left, 0.1))
+            text, error = b"", _ERROR.match("ERROR" + rest.decode("utf-8", "replace"))
+            line = int(error["line"] or 0) if error else 0
+            if line == self._line:
+                break
+            if not 0 < line < self._line - 1:  # earlier lines belong to statements that timed out
+                failure = failure or error
+            if error and not line:
+                break
+        if failure is None:
+            return [tuple(row.split("\t")) for row in printed.decode("utf-8", "replace").split("\n")[:-1]]
+        message = f"{failure['text']} (error {failure['code']})"
+        if int(failure["code"] or 0) in _REJECTED:
+            raise SqlRefused(f"{self}: {message}")
+        raise Inconclusive(message)
+
+    def _describe_failure(self, error: Exception) -> str:
+        reason = super()._describe_failure(error)
+        reason = next((line for line in reason.splitlines() if line.startswith("ERROR")), reason)
+        if "Access denied" in reason:
+            reason += "; set `user` and `password_env` or `password_file` under `databases` in the restore plan"
+        return reason

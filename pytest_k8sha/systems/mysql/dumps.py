@@ -1,0 +1,176 @@
+"""Restores the output of mysqldump or mariadb-dump into a scratch server, and computes the digests of tables."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts, Table, sample_width
+from pytest_k8sha.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.backup.databases.scratch_pod import KILLED
+from pytest_k8sha.backup.helper_pod import HOME
+from pytest_k8sha.databases.engine import Server
+from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT
+from pytest_k8sha.systems.mysql.client import BATCH, CONNECT, FIND_CLIENT, MysqlClient
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.backup.plan import ApplicationPlan
+
+LONG_TRANSACTION = 3600.0
+"""Seconds added to MariaDB's UPDATE_TIME, which can be the start of the last transaction instead of its commit."""
+
+_SCRATCH = f"--no-defaults --protocol=socket --socket={HOME}/mysql.sock --user=root"
+
+_FILES = r"""
+export LC_ALL=C
+files() { if [ -d "$DUMP" ]; then find "$DUMP" -name '*.sql' -o -name '*.sql.gz' | sort; else echo "$DUMP"; fi; }
+content() { case $1 in *.gz) gzip -dc "$1" ;; *) cat "$1" ;; esac; }
+schema() { content "$1" | head -c 2000 | sed -n 's/^-- Host: .* Database: //p'; }
+"""
+
+INSPECT = rf"""{_FILES}
+files > files
+[ -s files ] || exit {UNSUPPORTED}
+begins() {{ content "$file" | head -c 4000 | grep -aEq "$1"; }}
+while read -r file; do
+  if begins '^-- (MySQL|MariaDB) dump|^(Usage: )?(mysqldump|mariadb-dump)[: ]'; then end='^-- Dump completed'
+  elif begins '@OLD_SQL_MODE='; then end='SQL_MODE=@OLD_SQL_MODE'
+  elif [ ! -d "$DUMP" ] && begins '^(CREATE (TABLE|DATABASE)|INSERT INTO) .*`'; then
+    content "$file" | tail -c 2 | grep -q ';' || exit {INCOMPLETE}
+    continue
+  elif [ -z "$(content "$file" | head -c 1)" ]; then exit {INCOMPLETE}
+  else exit {UNSUPPORTED}
+  fi
+  content "$file" | tail -c 1000 | grep -aq "$end" || exit {INCOMPLETE}
+done < files
+if [ -z "$DATABASE" ] && [ -f "$DUMP" ] && [ "$(grep -a '^USE `' "$DUMP" | sort -u | wc -l)" -le 1 ]; then
+  schema "$DUMP" | sed -n 's/^./database=&/p'
+fi
+"""
+"""The three cases are a dump with comments, one with --skip-comments, and one with --compact."""
+
+START = rf"""{FIND_CLIENT}
+PATH=$PATH:/usr/sbin:/usr/libexec
+server=$(command -v mariadbd || command -v mysqld) || exit 127
+options="--no-defaults --datadir=$HOME/data --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=0 $options"
+[ "$(id -u)" != 0 ] || options="$options --user=root"
+if "$server" --version | grep -qi mariadb; then
+  "$(command -v mariadb-install-db || echo mysql_install_db)" $options --auth-root-authentication-method=normal
+else
+  "$server" $options --initialize-insecure
+fi || exit
+"$server" $options --socket="$HOME/mysql.sock" --pid-file="$HOME/mysql.pid" --skip-networking --loose-mysqlx=OFF \
+  --skip-log-bin --event-scheduler=OFF --performance-schema=OFF --secure-file-priv="$HOME" --max-allowed-packet=1G \
+  > server.log 2>&1 &
+until "$client" {_SCRATCH} --execute='DO 0' 2> /dev/null; do
+  kill -0 $! || {{ cat server.log; exit 1; }}
+  sleep 0.2
+done
+"""
+
+LOAD = rf"""{FIND_CLIENT}{_FILES}
+skipped='FLUSH PRIVILEGES|CHANGE (MASTER|REPLICATION)|START (SLAVE|REPLICA)|(CREATE|CREATE OR REPLACE|ALTER) USER|GRANT'
+files | while read -r file; do
+  name=$(schema "$file")
+  [ -d "$DUMP" ] && [ -n "$name" ] || name=${{DATABASE:-${{name:-unnamed}}}}
+  quoted=$(printf %s "$name" | sed 's/`/``/g')
+  "$client" {_SCRATCH} --binary-mode --execute="CREATE DATABASE IF NOT EXISTS \`$quoted\`"
+  content "$file" | grep -avE "^(/\*M?![0-9]* )?($skipped) " |
+    "$client" {_SCRATCH} --binary-mode --force --max-allowed-packet=1G --database="$name" > /dev/null
+done
+"$client" {_SCRATCH} --execute='DO 0' || exit {KILLED}
+"""
+"""Skips the statements that would start replication, or lock the scratch server's root user out."""
+
+_OF_USERS = (
+    "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') "
+    "AND LEFT(table_schema, 6) <> 'k8sha_'"
+)
+_NAME = "HEX(table_schema) AS db, HEX(table_name) AS name"
+_TABLES = (
+    f"SELECT {_NAME}, UNIX_TIMESTAMP(create_time) AS created, "  # noqa: S608
+    "IF(engine = 'InnoDB' AND create_options NOT LIKE '%partitioned%', UNIX_TIMESTAMP(update_time), NULL) AS updated "
+    f"FROM information_schema.tables WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND {_OF_USERS}"
+)
+_COLUMNS = (
+    f"SELECT {_NAME}, HEX(column_name) AS field, data_type AS type FROM information_schema.columns "  # noqa: S608
+    f"WHERE {_OF_USERS} ORDER BY ordinal_position"
+)
+_DIGEST = (
+    "SELECT COUNT(*) AS total, COALESCE(SUM(CAST(CONV(LEFT(hash, 15), 16, 10) AS UNSIGNED)), 0) AS digest, "
+    "COALESCE(GROUP_CONCAT(IF(hash LIKE '%{zeros}', CONCAT(LEFT(hash, 16), ':'), NULL) SEPARATOR ' '), '') AS sample "
+    "FROM (SELECT SHA2(CONCAT_WS(',', {values}), 256) AS hash FROM {table}) AS hashes"
+)
+
+
+class MysqlDatabase(RestorableDatabase):
+    """A MySQL database whose dumps can be restored."""
+
+    def dump_scripts(self, member: str) -> DumpScripts:
+        server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
+        with MysqlClient.of(server, CONNECT, STATEMENT_TIMEOUT) as sql:
+            [_, (case, page)] = sql("SELECT @@lower_case_table_names, @@innodb_page_size")
+        return DumpScripts(
+            inspect=INSPECT,
+            start=f"options='--lower-case-table-names={int(case)} --innodb-page-size={int(page)}'{START}",
+            load=LOAD,
+            error=r"^(ERROR)(?: (\d+))?(?: \(\w+\))?(?: (at line \d+))?",
+            harmless=r"^ERROR (1449|1839|1840|3546|3554) ",  # an unknown definer, GTIDs, statistics tables
+        )
+
+    def table_digests(
+        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+    ) -> dict[str, Table]:
+        with MysqlClient.of(
+            server, f"{FIND_CLIENT}set -- {_SCRATCH}{BATCH}" if scratch else CONNECT, plan.takes
+        ) as sql:
+            return read_digests(sql, plan.only_database, like or {})
+
+
+def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> dict[str, Table]:
+    """Returns the digest of each table of ``database``, or of all databases, by SCHEMA.TABLE."""
+    is_mariadb = "mariadb" in sql("SELECT @@version")[1][0].lower()
+    sql("SET time_zone = '+00:00', sql_mode = '', group_concat_max_len = 4194304")
+    if sql("SHOW VARIABLES LIKE 'information_schema_stats_expiry'"):
+        sql("SET information_schema_stats_expiry = 0")  # otherwise UPDATE_TIME may be a day old
+    columns = defaultdict(list)
+    for row in sql.rows(_COLUMNS):
+        columns[_key(row)].append((_text(row["field"]), row["type"]))
+    keys = [key for key in map(_key, sql.rows(_TABLES)) if database in {"", key[0]}]
+    tables = {key: _digest(sql, key, columns[key], like.get(".".join(key))) for key in keys}
+    for row in sql.rows(_TABLES):  # the times are read last, so that they cover every write that a digest has seen
+        if _key(row) in tables and row["created"] != "NULL":
+            created, modified = float(row["created"]) + 1, None
+            if row["updated"] != "NULL":
+                modified = max(created, float(row["updated"]) + 1 + LONG_TRANSACTION * is_mariadb)
+            tables[_key(row)] = replace(tables[_key(row)], created=created, modified=modified)
+    return {".".join(key): table for key, table in tables.items()}
+
+
+def _digest(sql: MysqlClient, key: tuple[str, str], columns: list[tuple[str, str]], like: Table | None) -> Table:
+    def query(statement: str) -> dict[str, str]:
+        """The client would interpret line breaks and backslashes in names."""
+        text = f"CONVERT(X'{statement.encode().hex()}' USING utf8mb4)"
+        return sql.rows(f"SET @k8sha = {text}; PREPARE k8sha FROM @k8sha; EXECUTE k8sha")[0]
+
+    table = ".".join(map(_quoted, key))
+    width = like.width if like else sample_width(int(query(f"SELECT COUNT(*) AS total FROM {table}")["total"]))  # noqa: S608
+    values = ", ".join(f"IFNULL(SHA2(CAST({_quoted(name)} AS BINARY), 256), '')" for name, _ in columns)
+    row = query(_DIGEST.format(zeros="0" * width, values=values, table=table))
+    names = ", ".join(map(" ".join, columns))
+    return Table(int(row["total"]), row["digest"], "", tuple(row["sample"].split()), width, columns=names)
+
+
+def _key(row: Mapping[str, str]) -> tuple[str, str]:
+    return _text(row["db"]), _text(row["name"])
+
+
+def _text(digits: str) -> str:
+    return bytes.fromhex(digits).decode()
+
+
+def _quoted(name: str) -> str:
+    return "`" + name.replace("`", "``") + "`"

@@ -1,0 +1,215 @@
+"""Derives a server's role and replication mode from its variables. MySQL 8 renamed "master" to "source" and "slave" to
+"replica" in all names, so the lookups here use the new words for every version."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.databases.engine import Replication, Status
+from pytest_k8sha.errors import Inconclusive
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+GROUP_SUSPICION = 5.0
+"""Seconds until Group Replication suspects a silent member. It cannot be configured."""
+
+QUORUM_SIZE = 3
+"""The smallest group that keeps a majority when it loses a member."""
+
+_DURABLE = "set innodb_flush_log_at_trx_commit=1 and sync_binlog=1"
+
+
+def current_name(name: str) -> str:
+    return name.lower().replace("master", "source").replace("slave", "replica")
+
+
+@dataclass(frozen=True)
+class State:
+    """What a server reports. ``variables`` has system and status variables, by the server's own names."""
+
+    variables: Mapping[str, str]
+    channels: Sequence[Mapping[str, str]] = ()
+    """The rows of SHOW REPLICA STATUS."""
+    members: Sequence[Mapping[str, str]] = ()
+    """The rows of performance_schema.replication_group_members."""
+    replicas: Sequence[str] = ()
+    """The server ids of the connected replicas. Needed only for a writable server with channels."""
+    _names: dict[str, str] = field(default_factory=dict, init=False)
+
+    def __post_init__(self) -> None:
+        self._names.update({current_name(name): name for name in self.variables})
+
+    def __getitem__(self, name: str) -> str:
+        return self.variables.get(self._names.get(name, ""), "")
+
+    def settings(self, *names: str) -> str:
+        return ", ".join(f"{self._names[name]}={self[name]}" for name in names if name in self._names)
+
+    @property
+    def is_mariadb(self) -> bool:
+        return "mariadb" in self["version"].lower()
+
+    @property
+    def is_galera(self) -> bool:
+        return self["wsrep_on"] != "OFF" and self["wsrep_provider"].lower() not in {"", "none"}
+
+    @property
+    def is_group(self) -> bool:
+        return self["group_replication_group_name"] not in {"", "NULL"}
+
+    @property
+    def is_read_only(self) -> bool:
+        return self["read_only"] != "OFF"
+
+    def status(self) -> Status:
+        sources = [channel["source_host"].partition(".")[0] for channel in self.channels]
+        identifiers = {
+            self["server_uuid"],
+            self["wsrep_cluster_state_uuid"].strip("0-"),
+            *(member["member_id"] for member in self.members),
+            *(channel.get("source_uuid", "") for channel in self.channels),
+            # MariaDB has no server UUID. Its replicas name the primary's pod, or a Service named like its StatefulSet.
+            *(re.sub(r"-\d+$", "", host) for host in (self["hostname"], *sources) if not host.isdigit()),
+        }
+        writable = "" if self.is_read_only else self._why_replica()
+        if writable:
+            option = "read_only" if self.is_mariadb else "super_read_only"
+            writable += (
+                f", and read_only is OFF; run SET GLOBAL {option}=ON on it, and add {option}=ON to the configuration "
+                "of the replicas"
+            )
+        primary = not self.is_read_only and not writable and not self._quorum_problem()
+        return Status(primary, frozenset(identifiers - {""}), writable_replica=writable, component=self._component())
+
+    def _why_replica(self) -> str:
+        """Returns why a write on this server would be an errant transaction.
+
+        A server that keeps a channel after its promotion, or replicates from its own replica, is still a primary.
+        """
+        if self.is_group and self._member_state() != "ONLINE":
+            return f"it is {self._member_state()} in its replication group"
+        for channel in self.channels:
+            stopped = channel["replica_io_running"] == channel["replica_sql_running"] == "No"
+            if not (stopped and self.replicas) and channel["source_server_id"] not in self.replicas:
+                return f"it is a replica of {channel['source_host']}"
+        return ""
+
+    def _member_state(self) -> str:
+        return next((m["member_state"] for m in self.members if m["member_id"] == self["server_uuid"]), "OFFLINE")
+
+    def _quorum_problem(self) -> str:
+        if self.is_galera and (self["wsrep_cluster_status"], self["wsrep_ready"]) != ("Primary", "ON"):
+            return f"it is not in Galera's primary component ({self.settings('wsrep_cluster_status', 'wsrep_ready')})"
+        if self.is_group and self._member_state() != "ONLINE":
+            return f"its Group Replication state is {self._member_state()}"
+        unreachable = sum(member["member_state"] == "UNREACHABLE" for member in self.members)
+        if self.members and 2 * unreachable >= len(self.members):
+            return f"it cannot reach {unreachable} of the {len(self.members)} members of its group"
+        return ""
+
+    def _component(self) -> str:
+        """Both sides of a split keep the cluster's UUID, so the members are part of the name."""
+        if self.is_galera:
+            alone = self["wsrep_cluster_size"] == "1"
+            members = self["wsrep_gcomm_uuid"] if alone else sorted(self["wsrep_incoming_addresses"].split(","))
+            return f"{self['wsrep_cluster_state_uuid']} {self['wsrep_cluster_conf_id']} {members}"
+        if self.is_group and self["group_replication_single_primary_mode"] == "OFF":
+            return " ".join(sorted(member["member_id"] for member in self.members))
+        return ""
+
+    def problem(self) -> str:
+        """Returns why the server does not replicate. Raises `Inconclusive` if it ignores the test tables by design."""
+        if self.is_galera or self.is_group:
+            return self._quorum_problem()
+        if not self.channels:
+            return "it has no source: SHOW REPLICA STATUS is empty"
+        return "; ".join(filter(None, map(self._channel_problem, self.channels)))
+
+    def _channel_problem(self, channel: Mapping[str, str]) -> str:
+        if channel["last_sql_errno"] != "0":  # the error's text quotes rows and statements
+            return f"it cannot apply a transaction (error {channel['last_sql_errno']}); see SHOW REPLICA STATUS"
+        if channel["last_io_errno"] != "0":
+            return f"it cannot read from {channel['source_host']}: {channel['last_io_error']}"
+        if "No" in {channel["replica_io_running"], channel["replica_sql_running"]}:
+            if self["skip_replica_start"] == "ON":
+                return f"replication does not start with the server ({self.settings('skip_replica_start')})"
+            return "its replication threads are stopped"
+        for name in ("replicate_do_db", "replicate_do_table", "replicate_wild_do_table"):
+            if channel.get(name):
+                raise Inconclusive(f"a replica does not apply the test writes, because of {name}={channel[name]}")
+        return f"it is delayed by {channel['sql_delay']} s" if channel.get("sql_delay", "0") != "0" else ""
+
+    def replication(self) -> Replication:
+        if self.is_galera:
+            return self._galera()
+        return self._group() if self.is_group else self._source()
+
+    def _galera(self) -> Replication:
+        options = dict(re.findall(r"([\w.]+) = ([^;]*)", self["wsrep_provider_options"]))
+        unsafe = [n for n in ("pc.ignore_sb", "pc.ignore_quorum") if options.get(n, "").lower() in _TRUE]
+        names = [name for name in ("pc.ignore_sb", "pc.ignore_quorum", "evs.suspect_timeout") if name in options]
+        size = int(self["wsrep_cluster_size"] or 0)
+        remove = f", then remove {' and '.join(unsafe)} from wsrep_provider_options" if unsafe else ""
+        return Replication(
+            "Galera replication",
+            ", ".join([self.settings("wsrep_cluster_size"), *(f"{name}={options[name]}" for name in names)]),
+            synchronous=size > 1,
+            failover=size >= QUORUM_SIZE or bool(unsafe),
+            detection=_seconds(options.get("evs.suspect_timeout", "")),
+            outage_remedy="run three members on different nodes, and keep evs.suspect_timeout below the objective",
+            loss_remedy=f"run three members on different nodes{remove}, and let only a new cluster bootstrap itself",
+        )
+
+    def _group(self) -> Replication:
+        names = ("single_primary_mode", "member_expel_timeout", "consistency")
+        return Replication(
+            "Group Replication",
+            f"{len(self.members)} members, {self.settings(*(f'group_replication_{name}' for name in names))}",
+            synchronous=sum(member["member_state"] == "ONLINE" for member in self.members) > 1,
+            failover=len(self.members) >= QUORUM_SIZE,
+            detection=GROUP_SUSPICION + float(self["group_replication_member_expel_timeout"] or 0),
+            outage_remedy="run three members on different nodes, and keep group_replication_member_expel_timeout at "
+            f"least {GROUP_SUSPICION:g} s below the objective",
+            loss_remedy="keep group_replication_bootstrap_group=OFF except to create the group, and start every member "
+            "with super_read_only=ON",
+        )
+
+    def _source(self) -> Replication:
+        semi, durability = "rpl_semi_sync_source_", ("innodb_flush_log_at_trx_commit", "sync_binlog")
+        enabled, waits = self[f"{semi}enabled"] == "ON", self[f"{semi}status"] == "ON"
+        names = [f"{semi}{name}" for name in ("enabled", "status", "timeout", "wait_point")] if enabled else []
+        mode = "semi-synchronous replication" if waits else "asynchronous replication"
+        if waits:
+            mode += f" that turns asynchronous after {int(self[f'{semi}timeout']) / 1000:g} s"
+        old = self.is_mariadb or self["version"].startswith("5.") or "master" in self._names.get(f"{semi}enabled", "")
+        source, replica = ("master", "slave") if old else ("source", "replica")
+        remedies = [_DURABLE] if any(self[name] != "1" for name in durability) else []
+        remedies.append(
+            f"to survive a failover, run two replicas with rpl_semi_sync_{replica}_enabled=ON"
+            f"{'' if self.is_mariadb else ' (a plugin)'}, restart their replication, and then set "
+            f"rpl_semi_sync_{source}_enabled=ON, rpl_semi_sync_{source}_wait_point=AFTER_SYNC and a "
+            f"rpl_semi_sync_{source}_timeout that is longer than any partition"
+        )
+        return Replication(
+            mode,
+            self.settings(*names, *durability),
+            synchronous=waits,
+            outage_remedy="use Group Replication or Galera with three members, or an operator that promotes a replica",
+            loss_remedy="; ".join(remedies),
+        )
+
+
+_TRUE = frozenset({"true", "yes", "on", "1"})
+
+
+def _seconds(period: str) -> float | None:
+    """Parses a period of Galera, such as ``PT1M7.5S``."""
+    parts = re.fullmatch(r"PT(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?", period.strip())
+    return (
+        sum(float(part or 0) * unit for part, unit in zip(parts.groups(), (3600, 60, 1), strict=True))
+        if parts
+        else None
+    )
