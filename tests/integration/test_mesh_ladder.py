@@ -255,6 +255,19 @@ def test_a_pod_that_still_feels_it_is_replaced_as_its_budget_allows(
     assert cluster.resource("v1", "Pod").find(name, space) is not None
 
 
+@pytest.mark.parametrize("error", ["", "unable to flush ip sets"], ids=["applied", "failed"])
+def test_a_pod_is_replaced_if_its_daemon_failed_to_undo_the_fault(cluster: Cluster, space: str, error: str) -> None:
+    """The controller has removed the entries from the per-pod object, so only its status shows the failure."""
+    name = workload(cluster, space, least=1)
+    stuck = experiment(cluster, space, hit=name)
+    status = {"observedGeneration": 1, "failedMessage": error}
+    cluster.resource(API_VERSION, "PodNetworkChaos").create({"metadata": {"name": name}, "status": status}, space)
+    steps = ladder(cluster, stuck, wait=0.5).force_recovery()
+    assert steps[-1].name == ("replace" if error else "finalizer")
+    assert error in steps[-1].said
+    assert (cluster.resource("v1", "Pod").find(name, space) is None) == bool(error)
+
+
 def test_a_pod_that_a_fault_was_not_taken_back_from_is_replaced(cluster: Cluster, space: str) -> None:
     """A stress that was injected ends with its pod when nobody takes its finalizer away."""
     name = workload(cluster, space, least=1)

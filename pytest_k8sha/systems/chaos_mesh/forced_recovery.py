@@ -113,9 +113,10 @@ class ForcedRecovery:
         if self.kind in PARENT_KINDS:
             self._recover_children()
         leftovers = MeshLeftovers(self.client, self.kind, f"{self.namespace}/{self.name}", self.steps)
-        leftovers.sweep(felt=self._was_injected)
+        leftovers.sweep(felt=self._was_injected, unrecovered=self._unrecovered_pods)
         leftovers.restore(self.pods)
-        leftovers.replace(self._unrecovered_pods, "the fault was not undone in it")
+        if self.kind not in TRACEABLE_KINDS:
+            leftovers.replace(self._unrecovered_pods, "the fault was not undone in it")
         leftovers.replace(self._unrecorded_pods(), "its controller terminated before it recorded the injection")
         return self.steps.done
 
@@ -267,7 +268,7 @@ class ForcedRecovery:
 
     def _finalizer(self) -> str:
         status = self._status()
-        if status is not None and self.kind not in TRACEABLE_KINDS:
+        if status is not None:
             self._unrecovered_pods = status.hurt
         # A network fault is injected in steps, and the first step may have succeeded.
         self._was_injected = status is None or status.ever_injected or self.kind == "NetworkChaos"

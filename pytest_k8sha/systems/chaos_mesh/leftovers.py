@@ -21,7 +21,7 @@ from pytest_k8sha.systems.chaos_mesh.recovery_steps import Gone, NotUndone
 from pytest_k8sha.workloads.model import is_serving
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Collection, Iterable
 
     from pytest_k8sha.kube.client import Client
     from pytest_k8sha.kube.resources import Resource
@@ -54,9 +54,10 @@ class MeshLeftovers:
     source: str
     steps: RecoverySteps
 
-    def sweep(self, *, felt: bool = True) -> None:
+    def sweep(self, *, felt: bool = True, unrecovered: Collection[str] = ()) -> None:
         """Removes the experiment's entries from the per-pod objects. If ``felt`` is false, the fault was never
-        injected, so this does not wait for the daemons: they cannot undo what they could not apply.
+        injected, so this does not wait for the daemons: they cannot undo what they could not apply. ``unrecovered``
+        are pods whose daemon must confirm the change even if the controller has already removed the entries.
 
         Raises `NotUndone` if the objects cannot be listed or a pod is still affected. The state of the nodes is then
         unknown.
@@ -77,14 +78,14 @@ class MeshLeftovers:
                 remedy="allow this identity to list and patch them, then run `k8sha recover`",
             ) from error
         swept = [item for item in items if self._strip(resource, item)]
-        if not swept:
-            return
-        names = ", ".join(f"{child} {_key(child_object['metadata'])}" for child_object in swept)
-        self.steps.add("sweep", began, f"removed from {names}")
+        if swept:
+            names = ", ".join(f"{child} {_key(child_object['metadata'])}" for child_object in swept)
+            self.steps.add("sweep", began, f"removed from {names}")
         # No daemon has ever reconciled an object without this status field.
         awaited = [
             child_object["metadata"]
-            for child_object in swept
+            for child_object in items
+            if child_object in swept or _key(child_object["metadata"]) in unrecovered
             if felt and "observedGeneration" in (child_object.get("status") or {})
         ]
         for key, why in self._wait_for_daemons(resource, awaited).items():
