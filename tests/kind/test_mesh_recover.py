@@ -17,6 +17,7 @@ from pytest_k8sha import _clock, _process
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.chaos import lock
 from pytest_k8sha.fleet import recover
+from pytest_k8sha.kube.execute import execute
 from pytest_k8sha.providers.registry import Registry
 from pytest_k8sha.settings import Settings
 from pytest_k8sha.suites.undo_handlers import WAYS
@@ -156,6 +157,26 @@ def test_a_killed_driver_leaves_nothing(
     took, told = recovered(settings, stage, said, within=PROMISED + AWAY * controller)
     record_property("seconds to recover", took)
     sys.stderr.write(f"recovered in {took:.1f} s: {told}\n")
+
+
+def test_recover_ends_the_partition_of_a_killed_run(stage: Stage, settings: Settings, tmp_path: Path) -> None:
+    """The action ``partition`` of a K8shaExperiment is journalled like a manifest."""
+    name, address = stage.pods("one")[0]["metadata"]["name"], f"{stage.pods('web')[0]['status']['podIP']}:8080"
+
+    def connects() -> bool:
+        command = ["agnhost", "connect", address, "--timeout=2s"]
+        return execute(stage.cluster.client, name, stage.space, command, container="web").code == 0
+
+    driver = Driver.start(settings, stage, tmp_path / "driver.log", [mesh_rig.partition(stage.space, hold="5m")])
+    driver.begin()
+    try:
+        eventually(lambda: "hold began" in driver.log.read_text(), what="the partition is verified", timeout=180)
+    finally:
+        output = driver.kill()
+    assert not connects(), output
+    seconds, steps = recovered(settings, stage, output)
+    assert connects()
+    print(f"partition recovered in {seconds:.1f} s: {steps}")  # noqa: T201
 
 
 def test_a_driver_killed_at_any_moment(stage: Stage, settings: Settings, tmp_path: Path) -> None:

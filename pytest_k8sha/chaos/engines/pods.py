@@ -6,18 +6,20 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._moved import keep_earlier_names
+from pytest_k8sha._registry import ExtensionPoint
 from pytest_k8sha.chaos import preflight
 from pytest_k8sha.chaos.engine import Candidates, Observation, Target
-from pytest_k8sha.errors import ApiError, Inconclusive, UsageError
+from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.kube.objects import labels_of
 from pytest_k8sha.kube.selectors import selects
 from pytest_k8sha.workloads.model import Workload, is_serving
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from pytest_k8sha.chaos.engine import Plan
     from pytest_k8sha.chaos.spec import ExperimentSpec, Pods
@@ -32,6 +34,31 @@ KINDS = ("Deployment", "StatefulSet")
 MAX_PARALLEL = 8
 """How many containers are killed or frozen concurrently. Each takes a second or more, and all are timed from the first,
 so a serial injection would distort the measurement."""
+
+
+@dataclass(frozen=True)
+class ContainerKiller:
+    """Kills containers where the provider cannot. ``kill`` gets the pod and the name of its container."""
+
+    name: str
+    is_installed: Callable[[Cluster], bool]
+    kill: Callable[[Cluster, Object, str], None]
+
+
+CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint("container_killers")
+
+
+def container_killer_of(cluster: Cluster) -> ContainerKiller | None:
+    """Returns the installed system that kills containers, or None if the provider does. Raises `NotEvaluated` if
+    nothing can."""
+    missing = cluster.capabilities.missing(["faults:containers"])
+    if not missing:
+        return None
+    for killer in CONTAINER_KILLERS:
+        if killer.is_installed(cluster):
+            return killer
+    systems = " or ".join(killer.name for killer in CONTAINER_KILLERS) or "a chaos engine"
+    raise NotEvaluated(f"killing a container {missing[0]}", remedy=f"install {systems}, or use kind")
 
 
 class PodsEngine:
@@ -109,6 +136,15 @@ class PodsEngine:
 
     def inject(self, plan: Plan) -> None:
         action, selection = plan.order.spec.action, _selection_of(plan.order)
+        if action == "container-kill" and (killer := container_killer_of(self._cluster)):
+
+            def kill(target: Target) -> None:
+                pod, name = self._pods[target.uid], self._container_name(target, selection)
+                killer.kill(self._cluster, pod, name or pod["spec"]["containers"][0]["name"])
+
+            with ThreadPoolExecutor(MAX_PARALLEL) as pool:
+                list(pool.map(kill, plan.targets))
+            return
         if action in {"container-kill", "freeze"}:
             faults = self._cluster.faults
             inject = faults.kill_container if action == "container-kill" else faults.freeze_container

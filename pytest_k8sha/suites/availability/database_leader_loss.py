@@ -11,6 +11,7 @@ from pytest_k8sha import _clock
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._moved.databases import as_database
 from pytest_k8sha.chaos.engines.partition import partitioner_of
+from pytest_k8sha.chaos.engines.pods import container_killer_of
 from pytest_k8sha.checks.catalogue import check
 from pytest_k8sha.databases import failover_trial, faults
 from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites
@@ -47,7 +48,7 @@ _FENCING = "Replicate synchronously, or make a primary stop accepting writes bef
     why="Nodes fail without warning, and data that a customer was told is saved must still be there.",
     remedy="Keep data on claims, run a replica, and let a monitored operator promote it.",
     controls=RECOVERY,
-    requires=["nodes:real", "faults:containers"],
+    requires=["nodes:real"],
 )
 def check_killed_leader(
     cluster: Cluster,
@@ -183,6 +184,8 @@ def lose(
     """
     if action in faults.PARTITIONS:
         partitioner_of(cluster)  # raises `NotEvaluated` before anything is written
+    elif action == faults.KILL:
+        container_killer_of(cluster)
     batches: dict[int, list[Database]] = {}
     shards: Counter[str] = Counter()
     for number, database in enumerate(map(as_database, systems)):

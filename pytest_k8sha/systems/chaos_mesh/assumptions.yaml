@@ -23,5 +23,15 @@ assumed:
     is: [AllInjected, AllRecovered, Paused, Selected]
     at: api/v1alpha1/common_types.go
     says: the conditions of an experiment; `AllRecovered` is also true of one that never began
+  external_port:
+    is: the destination port
+    text: src,dst
+    at: pkg/chaosdaemon/iptables_server.go
+    says: what the port of one of `externalTargets` is compared with in an incoming packet
+  no_ipv6:
+    is: IPv4 only
+    text: support IPv6
+    at: controllers/podnetworkchaos/netutils/cidr.go
+    says: the addresses that a partition can block
 not_judged:
 - PhysicalMachineChaos, AWSChaos, AzureChaos and GCPChaos

@@ -64,9 +64,14 @@ class Installation:
         return f"the Chaos Mesh controller in namespace {self.namespace} has {count}"
 
 
+def is_installed(cluster: Cluster) -> bool:
+    """Whether the cluster serves the kinds of Chaos Mesh. Its controller may be missing or unhealthy."""
+    return any(kind.kind == "PodChaos" and kind.api_version == API_VERSION for kind in cluster.kinds)
+
+
 def find(cluster: Cluster) -> Installation:
     """Reads the installation. Raises `NotEvaluated` if Chaos Mesh is not installed, `ApiError` or `TransportError`."""
-    if not any(kind.kind == "PodChaos" and kind.api_version == API_VERSION for kind in cluster.kinds):
+    if not is_installed(cluster):
         raise NotEvaluated(f"cluster {cluster.name} has no Chaos Mesh: it does not serve {API_VERSION} PodChaos")
     deployments = cluster.resource("apps/v1", "Deployment").list(labels=f"{LABELS},{COMPONENT}={CONTROLLER}")
     if not deployments:

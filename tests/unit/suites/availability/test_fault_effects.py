@@ -392,7 +392,10 @@ def test_an_autoscaler_may_miss_its_metrics_once(monkeypatch: pytest.MonkeyPatch
 def test_containers_are_lost_at_the_same_time() -> None:
     """Each takes its time: one by one, the first would be back before the last is away."""
     both = threading.Barrier(2, timeout=30)
-    cluster: Any = SimpleNamespace(faults=SimpleNamespace(kill_container=lambda *_: both.wait()))
+    cluster: Any = SimpleNamespace(
+        faults=SimpleNamespace(kill_container=lambda *_: both.wait()),
+        capabilities=SimpleNamespace(missing=lambda _: []),
+    )
     engine = PodsEngine(cluster)
     hit = [Hit("Pod", name, "shop", name) for name in ("web-1", "web-2")]
     status = {"containerStatuses": [{"name": "web", "containerID": "containerd://1"}]}

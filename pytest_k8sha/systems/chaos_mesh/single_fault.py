@@ -1,0 +1,74 @@
+"""Injects one fault into one pod for a built-in engine, which selects the pod and measures the effect itself."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.chaos.effects.meters import effect_present, name_of
+from pytest_k8sha.chaos.engine import Plan
+from pytest_k8sha.chaos.manifests import spec_from_manifest
+from pytest_k8sha.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
+from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
+
+if TYPE_CHECKING:
+    from pytest_k8sha.chaos.engine import Observation
+    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.kube.resources import Object
+
+INJECTION_TIMEOUT = 45.0
+"""Seconds for the controller to report that the fault is injected."""
+
+
+class _MeasuredByCaller:
+    def before(self) -> None:
+        """Does nothing."""
+
+    def look(self) -> Observation:
+        return effect_present("the controller reports it as injected")
+
+
+class SingleFault:
+    """A fault of ``kind`` with this ``spec``, which has no selector. It is journalled and undone like a manifest."""
+
+    def __init__(self, cluster: Cluster, pod: Object, kind: str, spec: dict[str, Any]) -> None:
+        namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
+        manifest = {
+            "apiVersion": API_VERSION,
+            "kind": kind,
+            "metadata": {"name": spec["action"], "namespace": namespace},
+            "spec": {"mode": "all", "selector": {"namespaces": [namespace], "pods": {namespace: [name]}}, **spec},
+        }
+        self._pod, self._engine = pod, ChaosMesh(cluster, meter=_MeasuredByCaller())
+        self._plan = Plan(spec_from_manifest(manifest), ())
+
+    def inject(self) -> None:
+        """Returns when the controller reports the injection. Raises `Inconclusive` with the reason if it does not."""
+        order = self._plan.order
+        problem = f"Chaos Mesh cannot inject the {order.name} into {name_of(self._pod)}"
+        targets = self._engine.resolve(order).targets
+        if [target.uid for target in targets] != [self._pod["metadata"]["uid"]]:
+            raise Inconclusive(f"{problem}: the pod was deleted")
+        if obstacles := self._engine.risks(order, targets)["hang"]:
+            raise Inconclusive("; ".join(obstacles))
+        self._engine.inject(self._plan)
+        try:
+            eventually(
+                self.status,
+                what="the fault is injected",
+                timeout=INJECTION_TIMEOUT,
+                interval=0.1,
+                accept=lambda status: status.holds is True,
+                describe=lambda status: status.seen,
+            )
+        except WaitTimeout as error:
+            raise Inconclusive(f"{problem}: {error.last}") from error
+
+    def status(self) -> Observation:
+        """Whether the controller reports the fault as injected. That is no proof of its effect."""
+        return self._engine.observe(self._plan)
+
+    def recover(self) -> None:
+        """Idempotent, and safe after `inject` has failed."""
+        self._engine.recover(self._plan)
