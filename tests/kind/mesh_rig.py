@@ -17,6 +17,7 @@ from pytest_k8sha._wait import eventually
 from pytest_k8sha.chaos.engines.registry import engine_for
 from pytest_k8sha.chaos.experiment import Experiment
 from pytest_k8sha.chaos.manifests import spec_from_manifest as as_order
+from pytest_k8sha.chaos.spec import ExperimentSpec
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.model import Impact, Run
 from pytest_k8sha.providers.base import ClusterState
@@ -24,7 +25,7 @@ from pytest_k8sha.providers.registry import Registry
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.workloads.model import is_ready
-from tests.kind import kind_clusters, serving_rig
+from tests.kind import kind_clusters, mesh_daemon, serving_rig
 from tests.kind.kind_clusters import ROOT, Images
 
 KEPT = "K8SHA_TEST_MESH"
@@ -44,7 +45,8 @@ for pid in $(ls /proc | grep -E '^[0-9]+$'); do
   read -r _ rest < /proc/$pid/stat 2>/dev/null || continue
   state=${rest##*) }; name=${rest%%)*}
   case ${state%% *} in T|t) echo "process $pid ${name#(} is stopped";; esac
-  case $name in *stress-ng*) echo "process $pid ${name#(} runs";; esac
+  [ "${state%% *}" != Z ] || continue
+  case $name in *stress-ng*|*memStress|*toda) echo "process $pid ${name#(} runs";; esac
   [ /proc/$pid/ns/net -ef /proc/1/ns/net ] && continue
   net=$(readlink /proc/$pid/ns/net 2>/dev/null) || continue
   case " $seen " in *" $net "*) continue;; esac
@@ -105,6 +107,8 @@ def ground_in(base: Path, engine: Engine, images: Images) -> Iterator[Ground]:
         cluster = fleet["mesh"]
         name, kubeconfig = cluster.state.details["cluster"], Path(cluster.state.kubeconfig)
         _provide(name, str(kubeconfig))
+        (node,) = engine.names(name)
+        mesh_daemon.complete(cluster, engine, node, base)
         yield Ground(name, kubeconfig, uid=_uid(kubeconfig, base), engine=engine, images=images)
 
 
@@ -143,12 +147,14 @@ def web(images: Images, name: str, *, replicas: int = 2, host: bool = False, por
         "name": "shell",
         "image": images.shell,
         "imagePullPolicy": "IfNotPresent",
-        "command": ["sleep", "1000000"],
+        "command": ["sh", "-c", "echo content > /data/file; exec sleep 1000000"],
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
     }
     pod = {
         "terminationGracePeriodSeconds": 0,
         "hostNetwork": host,
         "containers": [container] if host else [container, shell],
+        "volumes": [{"name": "data", "emptyDir": {}}],
     }
     deployment = {
         "apiVersion": "apps/v1",
@@ -183,8 +189,19 @@ def chaos(kind: str, space: str, app: str, spec: dict[str, Any], *, mode: str = 
     }
 
 
+def partition(space: str, *, peers: bool = True, api: bool = True, **fields: Any) -> dict[str, Any]:
+    """A K8shaExperiment that partitions the workload ``one`` from ``web``, from the API server, or from both."""
+
+    def pods(app: str) -> dict[str, Any]:
+        return {"namespaces": [space], "selector": {"matchLabels": {"app": app}}}
+
+    other_side = {"pods": pods("web") if peers else None, "apiServer": api}
+    spec = {"action": "partition", "pods": pods("one"), "from": other_side, "blastRadius": "100%"}
+    return {"metadata": {"name": "isolate"}, "spec": {**spec, "accept": ["outage", "foreign"], **fields}}
+
+
 def experiment(cluster: Cluster, manifest: dict[str, Any], folder: Path, **more: Any) -> Experiment:
-    wanted = as_order(manifest)
+    wanted = as_order(manifest) if "apiVersion" in manifest else ExperimentSpec.model_validate(manifest)
     engine = more.pop("engine", None) or engine_for(cluster, wanted)
     return Experiment(cluster, wanted, engine, folder=folder, **more)
 

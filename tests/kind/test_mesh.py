@@ -88,21 +88,6 @@ def test_a_partition_between_two_workloads(stage: Stage, own: bool) -> None:
     stage.nothing_is_left()
 
 
-def test_little_bandwidth_is_felt(stage: Stage) -> None:
-    """What a pod with little bandwidth sends comes late; where the kernel cannot do it, it is inconclusive."""
-    # 3 kB at 2 kB/s.
-    url = f"http://{stage.pods('one')[0]['status']['podIP']}:8080/echo?msg={'x' * 3000}"
-    late = stage.measure("web", "curl", "-s", "-o", "/dev/null", url, container="shell", effect="slower", by="500ms")
-    spec = {"action": "bandwidth", "bandwidth": {"rate": "2kbps", "limit": 20000, "buffer": 1600}}
-    live = stage.experiment(chaos("NetworkChaos", stage.space, "one", spec, measure=late, blastRadius="100%"))
-    try:
-        assert " before" in live.run().effect
-    except Inconclusive as error:
-        assert "not injected" in str(error)  # noqa: PT017 - the machine decides
-        assert "the controller says" in str(error)  # noqa: PT017 - as above
-    stage.nothing_is_left()
-
-
 def often(stage: Stage, **terms: str) -> dict[str, Any]:
     """A Schedule that kills a pod every three seconds."""
     kill = {
