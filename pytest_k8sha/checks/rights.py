@@ -53,6 +53,7 @@ READS = (
     ("autoscaling", "horizontalpodautoscalers", "availability"),
     ("policy", "poddisruptionbudgets", "availability failover"),
     ("", "replicationcontrollers", "availability"),
+    ("batch", "cronjobs", "availability"),
     # Workloads that several clusters share.
     ("batch", "cronjobs jobs", "failover"),
     # A backup is compared with the objects of every kind.

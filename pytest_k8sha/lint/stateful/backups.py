@@ -103,8 +103,9 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Mistake 
     else:
         return None
     # Other programs may fail in turn, because the dump is missing.
-    certain = not statements or statements[-1].program in {*_HARMLESS, "exit"}
-    outcome = "succeeds" if certain else f"has the exit code of {statements[-1].program}"
+    final = statements[-1] if statements else None
+    certain = final is None or (final.program in {*_HARMLESS, "exit"} and final.before != "&&")
+    outcome = "succeeds" if certain else "may succeed"
     message = f"if {program} fails, the script continues and {outcome}: {cause}"
     severity: Severity = "error" if certain and last.operator == ";" else "warning"
     return Mistake(mistakes.HIDDEN_FAILURE, "failure-ignored", script.at(command), message, remedy, severity)
@@ -142,6 +143,8 @@ def _not_kept(container: Container, script: Script, command: Command, dump: Dump
     if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
         return
     if any(other.program not in _LOCAL and other.program not in catalogue().dumps for other in script.commands):
+        return
+    if any(sleep.line >= command.line for sleep in script.runs("sleep")):  # it may wait for kubectl cp
         return
     if directory != path and any(mount.path.startswith(directory) for mount in container.mounts):
         return

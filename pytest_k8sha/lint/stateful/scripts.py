@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.lint.stateful.pods import Container, Script
     from pytest_k8sha.lint.stateful.shell import Command
 
-_INSTALLS = re.compile(r"\b(?:apt(?:-get)?|apk|yum|(?:micro)?dnf|pip3?|dpkg|rpm|chmod|install|ln|alias)\s|\bPATH=")
+_INSTALLS = re.compile(
+    r"\b(?:apt(?:-get)?|apk|yum|(?:micro)?dnf|pip3?|dpkg|rpm|chmod|install|ln)\s|\balias \S+=|\bPATH="
+    r"|\b(?:cp|mv|tar|unzip)\s.{0,200}(?:/s?bin|/usr/local)\b"
+)
 """Any sign that a container gets further programs."""
 _SYSTEM_PATH = re.compile(r"(?:(?:/usr(?:/local)?)?/s?bin/)?[^/]+")
 _PROVIDED = re.compile(
@@ -130,8 +133,10 @@ def _without_shell(container: Container, script: Script) -> Iterator[Mistake]:
 
 def undefined_variables(container: Container) -> Iterator[Mistake]:
     """An unknown image may set any variable. There, only a variable that another container of the pod takes from a
-    Secret is reported."""
+    Secret is reported. A ``${NAME}`` outside a script shows that a deployment tool substitutes variables."""
     image = image_of(container)
+    if any("${" in text for text in (container.image, container.pod.namespace, *container.constants.values())):
+        return
     for script in container.scripts:
         if script.is_file or script.is_open or (script.role == "command" and "command" not in container.spec):
             continue

@@ -54,6 +54,7 @@ def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Mista
             container.location / "command",
             f"command replaces the image's entrypoint, and only the entrypoint reads {', '.join(names)}",
             "move the command line from command to args" + server.entrypoint_note,
+            "warning" if any(re.search(rf"\$\{{?{name}", container.text) for name in names) else None,  # for a probe
         )
 
 

@@ -69,6 +69,18 @@ assumed:
     is: replica-soft-anti-affinity
     at: types/setting.go
     says: the setting that lets replicas share a node; `replicaSoftAntiAffinity` of a Volume overrides it
+  lint_settings_key:
+    is: default-setting.yaml
+    at: types/setting.go
+    says: the only key of the ConfigMap `longhorn-default-setting` that is read; an unknown setting in it is skipped
+  lint_resources_key:
+    is: default-resource.yaml
+    at: types/setting.go
+    says: the key of the ConfigMap `longhorn-default-resource` that has the backup target
+  lint_default_class:
+    is: DefaultStorageClassConfigMapName
+    at: controller/kubernetes_configmap_controller.go
+    says: the StorageClass `longhorn` is deleted and recreated unless it was made from this ConfigMap
 not_judged:
 - whether the last run of a snapshot job succeeded
 - whether replicas share a disk

@@ -25,5 +25,13 @@ assumed:
     is: [MINIO_ROOT_USER, MINIO_ROOT_PASSWORD, MINIO_ROOT_USER_FILE, MINIO_ROOT_PASSWORD_FILE, MINIO_CONFIG_ENV_FILE]
     at: https://github.com/minio/minio/blob/827004cd6d3da8f49a5320c94ae74ae128156ed6/internal/config/constants.go
     says: the variables from which a server, and the client in its container, get the root credentials
+  lint_ellipsis:
+    is: "{1...n}"
+    at: https://github.com/minio/minio/blob/7aac2a2c5b7c882e68c1ce017d8256be2feea27f/docs/distributed/README.md
+    says: a range of servers or drives has three dots
+  lint_quorum_probe:
+    is: ClusterCheckHandler
+    at: https://github.com/minio/minio/blob/7aac2a2c5b7c882e68c1ce017d8256be2feea27f/cmd/healthcheck-handler.go
+    says: "`/minio/health/cluster` fails without a quorum, while `/minio/health/ready` does not"
 not_judged:
 - site replication, the healing of a replaced drive, and storage classes other than STANDARD

@@ -20,7 +20,7 @@ _SERVERS = r"https?://{name}-(?:\{{(\d+)(\.\.\.?)(\d+)\}}|(\d+))\.([\w-]+)(?:\.(
 def _servers(container: Container) -> Iterator[Mistake]:
     pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
     line = " ".join([*container.argv, container.constants.get("MINIO_VOLUMES", "")])
-    if not re.search(r"\bserver\b", line) or container.may_import("MINIO_VOLUMES") or not pod.replicas:
+    if "server" not in " ".join(container.argv).split() or container.may_import("MINIO_VOLUMES") or not pod.replicas:
         return
     has_addresses = re.search(
         r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *container.env])

@@ -40,9 +40,11 @@ def _key_file(server: Container) -> Iterator[Mistake]:
         return
     mode, context = source.get("defaultMode", 0o644), server.pod.spec.get("securityContext") or {}
     user = (context | (server.spec.get("securityContext") or {})).get("runAsUser")
-    if mode & 0o037:
+    if mode & 0o077:
         problem = f"has the mode {mode:04o}, which mongod refuses as too open"
-    elif not mode & 0o040 and "fsGroup" not in context and (user or not value_at(server.spec, "command")):
+    elif "fsGroup" in context:
+        problem = "is readable by the pod's fsGroup, which mongod refuses as too open"
+    elif user or not value_at(server.spec, "command"):
         problem = "can be read only by root, and mongod runs as another user"
     else:
         return

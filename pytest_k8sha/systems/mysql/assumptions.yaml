@@ -42,6 +42,26 @@ assumed:
     is: localroot
     at: https://github.com/mysql/mysql-operator/blob/011aa80bcd0de140ce0c69c13ce565248704f6c6/mysqloperator/controller/innodbcluster/cluster_objects.py
     says: an administrator that needs no password on the socket, in the pods of Oracle's operator
+  lint_image_options:
+    is: /etc/mysql/conf.d/
+    at: https://github.com/docker-library/mysql/blob/7f30fdb0738041fc5125e8218e393e0a891243e9/8.4/Dockerfile.oracle
+    says: the directory of option files in the official image, which has no upload client
+  lint_image_hostname:
+    is: hostname
+    at: https://github.com/kubernetes/website/issues/35432
+    says: a program that the official image lacks since it is based on Oracle Linux
+  lint_image_renamed:
+    is: mysqldump
+    at: https://github.com/MariaDB/mariadb-docker/issues/519
+    says: MariaDB's image has no programs with MySQL's names from 11.0 on
+  lint_replica_login:
+    is: caching_sha2_password
+    at: https://dev.mysql.com/doc/refman/8.0/en/replication-howto-repuser.html
+    says: a replica needs TLS or the source's public key to log in with this plugin
+  lint_old_xtrabackup:
+    is: '2.4'
+    at: https://github.com/percona/percona-xtrabackup/pull/724
+    says: the series of XtraBackup that refuses MySQL 8
 not_judged:
 - servers whose image has no shell or no client
 - replicas that filter out the test schemas, and servers whose every member replicates from another database

@@ -33,6 +33,18 @@ assumed:
     is: [POSTGRES_POSTGRES_PASSWORD, POSTGRES_PASSWORD_FILE, POSTGRESQL_PORT_NUMBER]
     at: https://github.com/bitnami/charts/blob/0068ed9dbe19b910c2941fcd313fdcc257e59f26/bitnami/postgresql/templates/read/statefulset.yaml
     says: in Bitnami's chart, the superuser has a password of its own if `POSTGRES_USER` names an application's user, and each password may be in a file
+  lint_image_data:
+    is: /var/lib/postgresql/data
+    at: https://github.com/docker-library/postgres/blob/6edb0a8c4def40c371514b34aef9037ec82d9110/15/bookworm/Dockerfile
+    says: the data directory and the declared volume of the official image before 18; the image has no upload client and no `curl`
+  lint_image_data_18:
+    is: /var/lib/postgresql/18/docker
+    at: https://github.com/docker-library/postgres/blob/6edb0a8c4def40c371514b34aef9037ec82d9110/18/bookworm/Dockerfile
+    says: the data directory of the official image from 18 on, with its major version
+  lint_image_hba:
+    is: host all all all
+    at: https://github.com/docker-library/postgres/blob/6edb0a8c4def40c371514b34aef9037ec82d9110/docker-entrypoint.sh
+    says: the only line that the entrypoint adds to `pg_hba.conf`; it does not allow replication
 not_judged:
 - logical replication, and a standby cluster, in which no server accepts writes
 - values of `synchronous_commit` for other databases or roles; the test tables are in the database `postgres`

@@ -37,6 +37,10 @@ assumed:
     is: [REDIS_PASSWORD, TLS_MODE, REDIS_TLS_CERT, REDIS_TLS_CERT_KEY, REDIS_TLS_CA_KEY]
     at: https://github.com/OT-CONTAINER-KIT/redis-operator/blob/00940cbadddbb172acfc6d3a6778ac084152a4b8/internal/k8sutils/statefulset.go
     says: the variables of OpsTree's operator
+  lint_image_data:
+    is: /data
+    at: https://github.com/redis/docker-library-redis/blob/e5650da99bb377b2ed4f9f1ef993ff24729b1c16/7.4/debian/Dockerfile
+    says: the working directory of the official image, whose command names no configuration file
 not_judged:
 - whether the application really sends WAIT, and whether its client follows a failover
 - Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket

@@ -42,6 +42,14 @@ assumed:
     text: DefaultFailureDomain = "host"
     at: pkg/apis/ceph.rook.io/v1/types.go
     says: the failure domain of a pool that names none
+  lint_ignored_timeout:
+    is: pgHealthCheckTimeout
+    at: https://github.com/rook/rook/blob/d0c3b9ce6d64ff0c47074437aab7314b7adf7f2c/pkg/apis/ceph.rook.io/v1/types.go
+    says: a field that is no longer implemented
+  lint_oldest_ceph:
+    is: "CephVersion{19, 2, 0"
+    at: https://github.com/rook/rook/blob/d0c3b9ce6d64ff0c47074437aab7314b7adf7f2c/pkg/operator/ceph/version/version.go
+    says: the oldest release of Ceph that the operator starts
 not_judged:
 - the monitors and health of an external cluster
 - the device classes of hybrid pools

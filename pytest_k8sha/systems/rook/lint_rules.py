@@ -34,7 +34,7 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Mistake]:
         )
     version = re.search(r"ceph/ceph:v(\d+)", value_at(cluster, "spec.cephVersion.image") or "")
     if version and int(version[1]) < OLDEST_CEPH - 1:  # the release before that still runs under recent operators
-        message = f"Rook 1.20 needs Ceph {OLDEST_CEPH} or later, and does not start Ceph {version[1]}"
+        message = f"Rook 1.19 and later need at least Ceph {OLDEST_CEPH}, and do not start Ceph {version[1]}"
         remedy = "use a release that your operator supports; upgrade a running cluster as Rook's guide describes"
         yield Mistake(VERSIONS, "old-ceph", at / "cephVersion" / "image", message, remedy, "warning")
 

@@ -77,6 +77,7 @@ SCRIPTS = [
     "pg_dump > out; echo done",
     "pg_dump > out; rm -f old",
     "pg_dump > out && echo done",
+    "pg_dump > out; gzip out && echo done",
     "pg_dump > out || exit 1; echo done",
     "pg_dump > out || { echo failed; exit 1; }; echo done",
     "pg_dump > out || echo failed",

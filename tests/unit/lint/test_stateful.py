@@ -14,8 +14,10 @@ from hypothesis import strategies as st
 from pytest_k8sha._yaml import tree
 from pytest_k8sha.lint import files
 from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.lint.stateful.cluster_check import templates
 from pytest_k8sha.lint.stateful.mistakes import RULES
 from pytest_k8sha.lint_engine.finding import LintFinding
+from pytest_k8sha.workloads.model import Inventory, Workload
 from tests import third_party
 from tests.unit.lint.test_lint import _fields
 
@@ -46,6 +48,7 @@ _URL = '            - {name: URL, value: "postgres://postgres:$(POSTGRES_PASSWOR
 _PASSWORD = "            - {name: POSTGRES_PASSWORD,"
 _PROBE = """[sh, -c, 'mysql -p"$MYSQL_ROOT_PASSWORD" -h "$HOSTNAME" -e "DO 1"']"""
 _FOLLOWER_ENV = "env:\n            - {name: MYSQL_ROOT_PASSWORD"
+_SECRET_KEY = ("private, mountPath: /key", "secret, mountPath: /key")
 _ADDRESS = "http://objects-{0...3}.objects.shop.svc.cluster.local:9000"
 
 # The rule, severity and cause code; a text in the line of the finding; the file; pairs of old and new text.
@@ -133,8 +136,9 @@ MISTAKES = [
     ("LNT-017 warning other-namespace", "args:", "minio", ".shop.svc", ".default.svc"),
     ("LNT-017 error probe-needs-quorum", "readinessProbe", "minio", "Parallel", "OrderedReady"),
     ("LNT-017 error probe-needs-quorum", "readinessProbe", "minio", "Addresses: true", "Addresses: false"),
-    ("LNT-017 error key-file-mode", "/key}", "mongodb", ", defaultMode: 0400", ""),
-    ("LNT-017 error key-file-mode", "/key}", "mongodb", "fsGroup: 999", "runAsGroup: 999"),
+    ("LNT-017 error key-file-mode", "/key}", "mongodb", *_SECRET_KEY, ", defaultMode: 0400", ""),
+    ("LNT-017 error key-file-mode", "/key}", "mongodb", *_SECRET_KEY, "runAsGroup", "fsGroup"),
+    ("LNT-017 error key-file-mode", "/key}", "mongodb", *_SECRET_KEY),
     ("LNT-018 error old-xtrabackup", "xtrabackup", "mysql", "xtrabackup:8.0.35", "xtrabackup:2.4"),
     ("LNT-018 error old-driver", "cvallance", "mongodb", "mongo:5.0", "mongo:7.0", "[mongo,", "[mongosh,"),
     ("LNT-018 warning old-ceph", "cephVersion", "storage", "v19.2.3", "v16.2.15"),
@@ -167,6 +171,8 @@ NOT_SHOWN = {
     "a private image of the same name": ("postgres", *_AWS, "postgres:16.4-alpine", "registry.example.com/postgres:16"),
     "a script that installs the program": ("postgres", *_AWS, "    target=", "    apk add aws-cli\n    target="),
     "a script that tests for the program": ("postgres", 'echo "wrote', 'command -v aws && aws s3 cp "'),
+    "a script that copies the program": ("postgres", *_AWS, "    target=", "    cp /a/aws /usr/bin\n    target="),
+    "a tool that substitutes variables": ("redis", *_TYPO, "value: sessions", 'value: "${HOST}"'),
     "a fallback": ("mysql", '"$HOSTNAME"', "$(hostname || cat /etc/hostname)"),
     "a variant that has the program": ("mysql", '"$HOSTNAME"', "`hostname`", "mysql:8.0.36", "mysql:8.0.36-debian"),
     "a tag without a version": ("mysql", "[mariadb-dump", "[mysqldump", "mariadb:11.4", "mariadb:lts"),
@@ -222,6 +228,19 @@ def test_a_script_that_cannot_be_parsed_is_unknown() -> None:
     texts = changed("postgres", "    pg_dump orders", "    ( pg_dump orders")
     result = lint(files.Texts([files.Text(name, text) for name, text in texts.items()]))
     assert ("LNT-006", "CronJob shop/orders-dump container dump") in [entry[:2] for entry in result.unknown]
+
+
+def test_the_check_on_a_cluster_reports_errors_of_workloads_and_cron_jobs() -> None:
+    """Warnings are left to the linter, and a script in a ConfigMap is not read."""
+    texts = changed("postgres", "-D /volume/cluster", "-D /volume", "-eu,", "-eux,", "set -eo pipefail", "")
+    texts["postgres"] = texts["postgres"].replace("config_file=", "a=")  # an unread file may move the data directory
+    objects = {document.root.plain()["kind"]: document.root.plain() for document in tree.parse(texts["postgres"])[0]}
+    inventory = Inventory(workloads=[Workload(objects["StatefulSet"])], objects=lambda *_: [objects["CronJob"]])
+    assert [(result.subject, result.ok, result.code) for result in templates(inventory, ["shop"])] == [
+        ("StatefulSet shop/orders", False, "clone-not-used"),
+        ("CronJob shop/orders-dump", True, ""),
+    ]
+    assert [result.subject for result in templates(inventory, ["other"])] == ["StatefulSet shop/orders"]
 
 
 OBJECTS = {name: [document.root.plain() for document in tree.parse(text)[0]] for name, text in GOOD.items()}

@@ -9,16 +9,21 @@ spec:
     metadata: {labels: {app: carts}}
     spec:
       serviceAccountName: carts
-      securityContext: {fsGroup: 999}
+      securityContext: {runAsGroup: 999}
+      initContainers:
+        - name: key
+          image: busybox:1.36
+          command: [install, -o, "999", -m, "400", /secret/value, /private/value]
+          volumeMounts: [{name: secret, mountPath: /secret}, {name: private, mountPath: /private}]
       containers:
         - name: mongod
           image: mongo:5.0
           args: [mongod, --replSet, carts, --keyFile, /key/value]
           env: [{name: MONGO_INITDB_ROOT_USERNAME, value: root}]
           readinessProbe: {exec: {command: [mongo, --eval, "db.runCommand({ping: 1})"]}}
-          volumeMounts: [{name: data, mountPath: /data/db}, {name: key, mountPath: /key}]
+          volumeMounts: [{name: data, mountPath: /data/db}, {name: private, mountPath: /key}]
         - {name: members, image: cvallance/mongo-k8s-sidecar}
-      volumes: [{name: key, secret: {secretName: carts, defaultMode: 0400}}]
+      volumes: [{name: secret, secret: {secretName: carts, defaultMode: 0400}}, {name: private, emptyDir: {}}]
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
