@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from pytest_k8sha import _clock
+from pytest_k8sha._wait import eventually
 from pytest_k8sha.backup.plan import ApplicationPlan
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.judge import Judge
@@ -65,6 +66,12 @@ def trials(
 ) -> Iterator[Trials]:
     folder, setups = tmp_path_factory.mktemp("redis"), list(SETUPS.values())
     with database_trials.running(three_nodes, SYSTEM.fixtures, setups, server_images, folder) as running:
+
+        def cluster_is_formed() -> bool:
+            return [len(shard.members()) for shard in running.databases(CLUSTER.name)] == [3, 3, 3]
+
+        eventually(cluster_is_formed, what="every node has joined its shard", timeout=200, interval=2)
+        database_trials.await_replication(three_nodes, CLUSTER.name)
         yield FirstShard(three_nodes, setups, folder, running.within)
 
 
@@ -179,7 +186,7 @@ JOBS = {
     "tar": (f"{DUMP}; tar -czf /dumps/data.tgz /tmp/dump.rdb", set()),
     "empty": ("redis-cli -h carts-0 -p 1 --rdb - | gzip > /dumps/dump.rdb.gz", {"dump-empty"}),
     "truncated": (
-        f"{DUMP}; head -c -4000 /tmp/dump.rdb > /dumps/dump.rdb; printf %9s >> /dumps/dump.rdb",
+        f"{DUMP}; head -c 60000 /tmp/dump.rdb > /dumps/dump.rdb; printf %9s >> /dumps/dump.rdb",
         {"dump-truncated"},
     ),
     "altered": (f"{DUMP}; sed 's/item 777/item 888/' /tmp/dump.rdb > /dumps/dump.rdb", {"restore-errors"}),
