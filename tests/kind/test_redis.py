@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 import pytest
 
@@ -47,11 +47,17 @@ CODES = {
 }
 
 
+@dataclass
 class FirstShard(Trials):
-    """Shards get their faults one after the other, so all three would take three times as long."""
+    """Shards get their faults one after the other, so all three would take three times as long. Each namespace is
+    searched once, as in a run."""
+
+    found: dict[str, list[Database]] = field(default_factory=dict)
 
     def databases(self, *namespaces: str) -> list[Database]:
-        found = super().databases(*namespaces)
+        for namespace in set(namespaces) - set(self.found):
+            self.found[namespace] = super().databases(namespace)
+        found = [one for namespace in namespaces for one in self.found[namespace]]
         return [one for one in found if isinstance(one, RedisDatabase) and one.shard not in SHARDS[1:]]
 
 

@@ -29,8 +29,13 @@ _FENCING_REMEDY = (
     "stops accepting writes; that only limits the loss"
 )
 _PERSISTENCE_REMEDY = (
-    "keep the data directory on a claim, run `CONFIG SET appendonly yes` on each member, and then put that setting in "
-    "the configuration, because a primary that restarts empty also empties its replicas"
+    "a primary that restarts empty also empties its replicas, so run `CONFIG SET appendonly yes` on each member, and "
+    "then put that setting in the configuration; to move the data to claims, restart the replicas first, and fail over "
+    "before you restart the primary"
+)
+_MORE_REPLICAS_REMEDY = (
+    "let the application wait for at least half of the replicas, since one without the write may be promoted; WAIT "
+    "cannot rule that out, so otherwise accept a loss with `rpo` under `databases` in the restore plan"
 )
 
 
@@ -78,7 +83,7 @@ class RedisSession(Client):
         remedies = [] if info.get("aof_enabled") == "1" else [_PERSISTENCE_REMEDY]
         if not self.shard and settings["min-replicas-to-write"] in {"0", None}:
             remedies.append(_FENCING_REMEDY)
-        remedies.append("set WAIT to at least half the number of members" if wait else _WAIT_REMEDY)
+        remedies.append(_MORE_REPLICAS_REMEDY if wait else _WAIT_REMEDY)
         node_timeout = settings.get("cluster-node-timeout")
         return Replication(
             mode="replication with WAIT" if wait else "asynchronous replication",
