@@ -39,7 +39,7 @@ SETUPS = {setup.name: setup for setup in (*GOOD, *mutants.of_system(SYSTEM).valu
 CODES = {
     "mysql-skip-replica-start": {"replication-not-restarted"},
     "mysql-writable-replica": {"replica-writable"},
-    "mysql-unsynced-commits": {"writes-lost"},
+    "mariadb-unsynced-commits": {"writes-lost"},
     "galera-ignores-split-brain": {"split-brain", "writes-lost"},
 }
 NEED_FAILOVER = {"AVL-DBS-003", "AVL-DBS-008", "AVL-DBS-009", "AVL-DBS-010", "AVL-DBS-011"}
@@ -122,7 +122,14 @@ def test_root_leaves_no_errant_transaction(name: str, trials: Trials) -> None:
     assert query(found, "orders-1", "SELECT LOCATE(@@server_uuid, @@gtid_executed)") == ["0"]
 
 
-def test_root_cannot_write_to_a_read_only_mariadb(trials: Trials) -> None:
+def test_a_trial_leaves_no_errant_transaction_on_a_mariadb_replica(trials: Trials) -> None:
+    """MariaDB has no super_read_only. The replica logs only its own transactions."""
+    setup = SETUPS["mariadb-unsynced-commits"]
+    assert trials.findings("AVL-DBS-002", setup.name)
+    assert query(database(trials, setup), "orders-1", "SELECT @@gtid_binlog_pos") == [""]
+
+
+def test_root_cannot_write_to_a_read_only_galera_member(trials: Trials) -> None:
     found, table = database(trials, GALERA), "k8sha_read_only"
     with found.temporary_tables([table]), closing(found.session("orders-2")) as session:
         query(found, "orders-2", "SET GLOBAL read_only = ON")

@@ -20,6 +20,7 @@ client=$(command -v mariadb || command -v mysql) || exit 127
 
 BATCH = r"""
 exec "$client" "$@" --batch --column-names --line-numbers --unbuffered --force --skip-reconnect \
+  --skip-table --skip-vertical --skip-show-warnings --skip-safe-updates \
   --default-character-set=utf8mb4 --init-command='SET autocommit = 1' 3>&2 2>&1
 """
 """Runs the client with the script's arguments. It continues after an error, and prints errors among the rows.
@@ -76,6 +77,8 @@ class MysqlClient(ClientSession):
     def rows(self, statement: str) -> list[dict[str, str]]:
         """Returns each row by column name, in lower case."""
         names, *rows = self(statement) or [()]
+        if any(len(row) != len(names) for row in rows):
+            raise Inconclusive(f"{self}: the client printed more than the rows; check its option files")
         return [dict(zip((name.lower() for name in names), row, strict=True)) for row in rows]
 
     def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:

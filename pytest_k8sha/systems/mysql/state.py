@@ -40,7 +40,9 @@ class State:
     _names: dict[str, str] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
-        self._names.update({current_name(name): name for name in self.variables})
+        for name in self.variables:
+            if current_name(name) not in self.variables or current_name(name) == name:  # a server may have both
+                self._names[current_name(name)] = name
 
     def __getitem__(self, name: str) -> str:
         return self.variables.get(self._names.get(name, ""), "")

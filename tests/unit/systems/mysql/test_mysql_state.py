@@ -109,6 +109,8 @@ def test_the_problem_of_a_replica_quotes_no_data():
 
 def test_a_replica_that_does_not_start_names_the_setting():
     assert "skip_slave_start=ON" in server([channel("No")], skip_slave_start="ON").problem()
+    both = server([channel("No")], skip_replica_start="ON", skip_slave_start="ON")
+    assert "skip_replica_start=ON" in both.problem()
 
 
 def test_a_filter_is_not_a_replication_failure():
