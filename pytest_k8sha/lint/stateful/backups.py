@@ -59,7 +59,8 @@ def script_mistakes(script: Script) -> Iterator[Mistake]:
                 script.at(command),
                 f"{inner.program} is piped without pipefail: if it fails, the pipe still succeeds with an empty or "
                 "truncated dump",
-                "start the script with set -eo pipefail" + ("" if script.shell == "bash" else ", and run it with bash"),
+                "start the script with set -eo pipefail"
+                + ("" if script.shell == "bash" else "; in an image based on Debian or Ubuntu, also run it with bash"),
             )
     steps = [(command, inner.program) for command, inner, _ in dumps]
     uploads = [command for command in script.runs(*catalogue().uploads) if command.line >= dumps[0][0].line]

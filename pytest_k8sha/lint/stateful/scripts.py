@@ -140,16 +140,18 @@ def undefined_variables(container: Container) -> Iterator[Mistake]:
     for script in container.scripts:
         if script.is_file or script.is_open or (script.role == "command" and "command" not in container.spec):
             continue
-        reported = set[str]()
+        if image is None and len(container.pod.containers) == 1:
+            return
+        skipped = _set_or_tested(script)
         for command in script.commands:
             for name in (*command.variables, *command.input_variables):
-                if name in reported or container.may_define(name) or _PROVIDED.fullmatch(name):
+                if name in skipped or container.may_define(name) or _PROVIDED.fullmatch(name):
                     continue
-                reported.add(name)
+                skipped.add(name)
                 donors = [c.name for c in container.pod.containers if "secretKeyRef" in _source(c, name)]
                 if image is None and not donors:
                     continue
-                if (image and re.fullmatch(image.variables, name)) or _is_set_or_tested(container, script, name):
+                if (image and re.fullmatch(image.variables, name)) or _is_service_link(container, name):
                     continue
                 yield Mistake(
                     mistakes.UNDEFINED,
@@ -165,14 +167,18 @@ def _source(container: Container, name: str) -> dict[str, object]:
     return container.env.get(name, {}).get("valueFrom") or {}
 
 
-def _is_set_or_tested(container: Container, script: Script, name: str) -> bool:
-    """A name without ``$`` may be assigned, as by ``read`` or ``for``. A Service named ``db`` sets ``DB_PORT``."""
+def _set_or_tested(script: Script) -> set[str]:
+    """Returns the variables that a script may set or treats as optional. A name without ``$`` may be assigned, as by
+    ``read`` or ``for``."""
+    names = {name for command in script.runs("[", "[[", "test") for name in command.variables}
+    names.update(re.findall(r"(?<![\w$])(?<!\$\{)\w+", script.text))
+    return names.union(re.findall(r"\$\{(\w+):?[-=?+]", script.text))
+
+
+def _is_service_link(container: Container, name: str) -> bool:
+    """A Service named ``db`` sets ``DB_PORT``."""
     service = name.removesuffix("_PORT").lower().replace("_", "-")
-    if name.endswith("_PORT") and service in container.pod.scope.by_name("", "Service", container.pod.namespace):
-        return True
-    if any(name in command.variables for command in script.runs("[", "[[", "test")):
-        return True
-    return bool(re.search(rf"(?<![\w$])(?<!\$\{{){name}\b|\$\{{{name}:?[-=?+]", script.text))
+    return name.endswith("_PORT") and service in container.pod.scope.by_name("", "Service", container.pod.namespace)
 
 
 def option_state(arguments: Sequence[str], letter: str, name: str) -> bool | None:

@@ -12,7 +12,9 @@ from functools import cached_property, lru_cache
 from itertools import count
 
 MAX_DEPTH = 40
-"""Limits the nesting of substitutions."""
+MAX_COMMANDS = 2000
+MAX_LENGTH = 200_000
+"""A script that is nested deeper, or has more commands or characters, is not parsed."""
 
 _BLANK = re.compile(r"(?:[ \t\r]+|\\\n|#[^\n]*)*")
 _OPERATOR = re.compile(r"&&|\|\||;;&?|;&|\|&?|;|&(?!>)|\n|\(\(?|\)")
@@ -96,7 +98,10 @@ def unwrap(arguments: list[str]) -> list[str]:
 
 @lru_cache(maxsize=256)
 def parse(text: str) -> tuple[Command, ...] | None:
-    """Returns the commands of a script in the order of their start; None if its syntax is not understood."""
+    """Returns the commands of a script in the order of their start; None if its syntax is not understood,
+    or if it is too large."""
+    if len(text) > MAX_LENGTH:
+        return None
     parser = _Parser(text)
     try:
         parser.commands_until("")
@@ -128,6 +133,8 @@ class _Parser:
 
         def current() -> Command:
             nonlocal command, previous
+            if len(self.commands) > MAX_COMMANDS:
+                raise _UnknownSyntax
             if command is None:
                 command = Command([], self._line(), tuple(self._blocks), keyword, previous.operator if previous else "")
                 self.commands.append(command)

@@ -37,9 +37,16 @@ def test_commands_and_expanded_variables(text: str, programs: str, variables: st
     assert [name for c in commands for name in (*c.variables, *c.input_variables)] == variables.split()
 
 
-@pytest.mark.parametrize("text", ["a 'b", 'a "$(b"', "if a; then b", "a; fi", "a <<EOF\nb", "$(" * 5000, '"${' * 5000])
+@pytest.mark.parametrize("text", ["a 'b", 'a "$(b"', "if a; then b", "a; fi", "a <<EOF\nb", "$(" * 50, '"${' * 50])
 def test_broken_syntax_gives_no_commands(text: str) -> None:
     assert shell.parse(text) is None
+
+
+def test_a_huge_script_is_not_parsed() -> None:
+    """Some rules compare each command with the rest of the script."""
+    assert shell.parse("a;" * shell.MAX_COMMANDS) is not None
+    assert shell.parse("a;" * 2 * shell.MAX_COMMANDS) is None
+    assert shell.parse("a" * (shell.MAX_LENGTH + 1)) is None
 
 
 TOKENS = [
