@@ -174,7 +174,15 @@ def _all_pass(suite: str, most: Impact, outcome: Any) -> None:
 # (tests/integration/test_fleet_federation.py), those of failovers a service that fails over (test_failover_drills.py),
 # some kinds of their own (test_system_contract).
 OTHERS = {"network", "serving", "escapes", "tenant-crd", "velero", "federation", "snapshots", "storage", "volumes"}
-OTHERS |= {"failover-drills", "stateful", "applications", "velero-pods", "snapshot-trials", "federation-pods"}
+OTHERS |= {
+    "failover-drills",
+    "stateful",
+    "applications",
+    "stored-dumps",
+    "velero-pods",
+    "snapshot-trials",
+    "federation-pods",
+}
 OTHERS |= {"probed-network"}
 
 

@@ -40,7 +40,7 @@ def compare(
     knows_past = any(time < cutoff for table in source.values() for time in _times(table))
     results = {}
     for name, table in sorted(source.items()):
-        if name in excluded:
+        if any(f".{name}".endswith(f".{entry}") for entry in excluded):
             results[name] = TableResult(Verdict.NOT_EVALUATED, "the restore plan excludes it")
         elif name in restored:
             results[name] = _compare_rows(table, restored[name], cutoff, knows_past=knows_past)
@@ -57,7 +57,7 @@ def compare(
 
 
 def _times(table: Table) -> Iterable[float]:
-    yield from (time for time in (table.created, table.modified) if time is not None)
+    yield from (time for time in (table.created, table.modified, table.written) if time is not None)
     yield from (time for _, time in table.row_times)
 
 
@@ -86,9 +86,11 @@ def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: b
         return TableResult(Verdict.PASSED, f"all {table.rows} rows are equal", shares_rows=bool(table.rows))
     counts = f"{restored.rows} rows were restored, and the source has {table.rows}"
     same_columns = table.columns == restored.columns
-    if table.modified is not None and table.modified < cutoff and (same_columns or restored.rows != table.rows):
+    is_unchanged = table.modified is not None and table.modified < cutoff
+    has_no_new_rows = table.written is not None and table.written < cutoff and restored.rows <= table.rows
+    if (is_unchanged or has_no_new_rows) and (same_columns or restored.rows != table.rows):
         difference = "" if restored.rows != table.rows else " with different content"
-        return TableResult(Verdict.FAILED, f"{counts}{difference}, unchanged since before the dump", "rows-differ")
+        return TableResult(Verdict.FAILED, f"{counts}{difference}, all from before the dump", "rows-differ")
     older = Counter(row for row, time in table.row_times if time < cutoff)
     lost = restored.lacks(older) if same_columns else max(0, older.total() - restored.rows)
     if lost:

@@ -53,6 +53,8 @@ class Table:
     have it. A product that knows only when a row was inserted samples the hashes of the keys."""
     columns: str = ""
     """The names and types of the columns, if changing them changes the hashes of rows that nobody wrote."""
+    written: float | None = None
+    """No row has been inserted or updated after this time. A later dump must be equal, or have more rows."""
 
     def holds(self, other: Table) -> bool:
         """Whether both tables have the same rows, regardless of the transactions that wrote them."""

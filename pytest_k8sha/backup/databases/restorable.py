@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.backup.databases import dump_stores, scratch_pod
 from pytest_k8sha.databases.engine import Server
 from pytest_k8sha.databases.pod_database import PodDatabase
+from pytest_k8sha.errors import K8shaError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
+    from contextlib import AbstractContextManager
 
     from pytest_k8sha.backup.databases.dump_restore import DumpScripts, ScratchServer, StoredDumpRestore, Table
     from pytest_k8sha.backup.plan import ApplicationPlan
@@ -43,18 +45,24 @@ class RestorableDatabase(PodDatabase, ABC):
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return self.table_digests(server, plan, like, scratch=False)
 
+    def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> AbstractContextManager[ScratchServer]:
+        return self._claim_server(pod, claim, plan)
+
     @contextmanager
-    def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> Iterator[ScratchServer]:
+    def _claim_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> Iterator[ScratchServer]:
         with scratch_pod.running(self.cluster, self, pod, plan, claim, plan.takes) as scratch:
-            yield _ClaimServer(self, scratch)
+            yield ClaimServer(self, scratch)
 
 
-class _ClaimServer:
-    """Implements `ScratchServer` for the claim of a job that was just run."""
+class ClaimServer:
+    """Implements `ScratchServer` for the claim of a job that was just run. A damaged dump is loaded as far as possible,
+    so that the report can name the tables that it lacks."""
 
     def __init__(self, database: StoredDumpRestore, pod: scratch_pod.ScratchPod) -> None:
-        self._database, self._pod, self._is_loaded = database, pod, False
+        self._database, self._pod = database, pod
         self._dumps = dump_stores.dumps(pod.files()[0], pod.plan, pod.scripts.directory)
+        self.damage = ""
+        """Why the dump is not complete, whatever its tables hold."""
 
     def dump(self) -> tuple[str, int]:
         dump = dump_stores.newest(self._dumps)
@@ -65,12 +73,16 @@ class _ClaimServer:
         try:
             self._pod.inspect()
         except scratch_pod.BadDump as error:
-            return f"{path} {error.problem}"
+            self.damage = f"{path} {error.problem}"
         self._pod.start()
         errors, _ = self._pod.load()
-        self._is_loaded = not errors
-        return errors
+        self.damage = self.damage or (errors and f"{path} does not restore without errors: {errors}")
+        return self.damage
 
     def digests(self, like: Mapping[str, Table]) -> dict[str, Table]:
-        pod = self._pod
-        return self._database.table_digests(pod.server, pod.plan, like, scratch=True) if self._is_loaded else {}
+        try:
+            return self._database.table_digests(self._pod.server, self._pod.plan, like, scratch=True)
+        except K8shaError:
+            if self.damage:  # some servers do not start with a damaged dump
+                return {}
+            raise

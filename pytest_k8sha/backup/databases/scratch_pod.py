@@ -51,10 +51,11 @@ sh -c "$script" sh "$@" > "$log" 2>&1 < /dev/null
 code=$?
 kill $!
 head -c {MAX_OUTPUT} "$log"
+! grep -qs '^oom_kill [1-9]' /sys/fs/cgroup/memory.events /sys/fs/cgroup/memory/memory.oom_control || exit {KILLED}
 exit $code
 """
 """Runs a script with its output in a file, so that a server that it starts does not keep the connection open. The empty
-lines keep a load balancer from closing it."""
+lines keep a load balancer from closing it. A server that was killed for its memory says nothing about the dump."""
 
 _LIST = f"""
 date +%s

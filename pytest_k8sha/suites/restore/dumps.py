@@ -12,6 +12,7 @@ from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.backup import helper_pod
 from pytest_k8sha.backup.databases import dump_source
 from pytest_k8sha.backup.databases.dump_files import DUMPS, DumpFiles
+from pytest_k8sha.backup.databases.restorable import ClaimServer
 from pytest_k8sha.checks.catalogue import check
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.databases import operators
@@ -52,6 +53,8 @@ class Trial:
     """Why there is no dump; empty when there is one."""
     said: str = ""
     """The errors that the restore printed."""
+    damage: str = ""
+    """Why the dump is not complete, even if its tables are."""
 
 
 @check(
@@ -181,6 +184,7 @@ def attempt(cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDataba
                 trial.missing = f"the job succeeded, and {problem}"
                 return trial
             trial.said = scratch_pod.restore(path)
+            trial.damage = scratch_pod.damage if isinstance(scratch_pod, ClaimServer) else ""
             trial.restored = scratch_pod.digests(before)
     return trial
 
@@ -206,6 +210,8 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
             code="dump-without-tables",
         )
         return
+    if trial.damage:
+        judge.bad(f"dump of {plan}", seen=trial.damage, name=str(plan), code="restore-errors")
     for table in sorted(trial.before.keys() & trial.after.keys()):
         subject = f"dump of {plan}: table {table}"
         name = f"{plan}: {table}"

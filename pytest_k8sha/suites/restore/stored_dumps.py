@@ -147,6 +147,9 @@ class _Trial:
             server = Server(cluster, plan.namespace, name_of(member), database.container(primary), login)
             source = database.table_digests(server, pod.plan, None, scratch=False)
             restored = database.table_digests(pod.server, pod.plan, source, scratch=True)
+        if pod.plan.only_database != plan.only_database:
+            only = f"the dump holds one database, which was compared with {pod.plan.database}"
+            self.judge.skip(f"{self.subject}: other databases", only)
         if harmless:
             self.judge.skip(f"{self.subject}: errors", f"{harmless} errors that lose no data were ignored")
         cutoff = (self.began or self.written - plan.takes) - MARGIN

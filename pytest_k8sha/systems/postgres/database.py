@@ -4,27 +4,30 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha._registry import ExtensionPoint
+from pytest_k8sha.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.backup.helper_pod import HOME
 from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.engine import Engine
-from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase, group_of
+from pytest_k8sha.databases.engine import Engine, Login
+from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT, group_of
 from pytest_k8sha.probes.stores import SqlStore
-from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
+from pytest_k8sha.systems.postgres.scratch import scripts
 from pytest_k8sha.systems.postgres.session import TIMELINE, PostgresSession
-from pytest_k8sha.systems.postgres.tables import read as read_digests
+from pytest_k8sha.systems.postgres.tables import read_server
 from pytest_k8sha.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.backup.databases.dump_restore import ScratchServer, Table
+    from pytest_k8sha.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.databases.engine import Replication
+    from pytest_k8sha.databases.engine import Replication, Server
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.probes.writes import Outcome, Record
@@ -76,8 +79,8 @@ class PostgresConnection:
         self._sql.close()
 
 
-class PostgresDatabase(PodDatabase):
-    """One PostgreSQL cluster. Also implements `DumpRestore`."""
+class PostgresDatabase(RestorableDatabase):
+    """One PostgreSQL cluster."""
 
     def sql(self, member: str, database: str = "postgres", timeout: float = STATEMENT_TIMEOUT) -> Psql:
         """Returns a session with one member. The caller closes it."""
@@ -93,12 +96,25 @@ class PostgresDatabase(PodDatabase):
         """In a Citus cluster only the coordinator is: applications and their dumps never connect to another group."""
         return self.shard in {"", "0"}
 
+    def dump_scripts(self, member: str) -> DumpScripts:
+        with self.sql(member) as sql:
+            return scripts(sql)
+
+    def table_digests(
+        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+    ) -> dict[str, Table]:
+        login = Login("postgres", port=ENGINE.port) if scratch else server.login
+        host, place = HOME if scratch else "", (self.cluster.client, server.pod, server.namespace)
+        psql = partial(Psql, *place, container=server.container, host=host, timeout=plan.takes, login=login)
+        return read_server(lambda database: psql(database=database), plan, like)
+
+    # The rerun of a job compares one database, by default ``postgres``.
+
     def digests(self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None) -> dict[str, Table]:
-        with self.sql(member, plan.database, timeout=plan.takes) as sql:
-            return read_digests(sql, like)
+        return super().digests(member, plan.model_copy(update={"all_databases": False}), like)
 
     def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> AbstractContextManager[ScratchServer]:
-        return scratch.running(self.cluster, pod, self.container(pod["metadata"]["name"]), claim, plan)
+        return super().scratch_server(pod, claim, plan.model_copy(update={"all_databases": False}))
 
 
 ENGINE = Engine(

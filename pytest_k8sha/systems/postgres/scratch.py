@@ -1,101 +1,113 @@
-"""A temporary PostgreSQL server for restoring a dump. It runs in the application's namespace, and is reachable only
-from its own pod."""
+"""The scripts that restore a dump of pg_dump or pg_dumpall into a scratch server."""
 
 from __future__ import annotations
 
-import re
-from contextlib import contextmanager
+import shlex
 from typing import TYPE_CHECKING
 
 from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.databases.dump_files import DUMPS, DumpFiles
-from pytest_k8sha.backup.helper_pod import HOME
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.systems.postgres.psql import Psql
-from pytest_k8sha.systems.postgres.tables import read as read_digests
+from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from pytest_k8sha.probes.stores import Sql
 
-    from pytest_k8sha.backup.databases.dump_restore import Table
-    from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+_SETTINGS = """SELECT name || ' = ' || quote_literal(setting) FROM pg_settings
+WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction', 'cron.database_name')"""
+"""The settings of the source that a restore may need."""
 
-_ENVIRONMENT = f"""
-PATH="$PATH:$(ls -d /usr/lib/postgresql/*/bin 2> /dev/null | sort -V | tail -n 1)"
-export PGHOST={HOME} PGUSER=postgres PGOPTIONS='-c client_min_messages=error'
+_ENVIRONMENT = r"""
+PATH="$PATH:$(ls -d /usr/lib/postgresql/*/bin /usr/pgsql-*/bin 2> /dev/null | sort -V | tail -n 1)"
+unset PGPORT PGDATABASE PGHOSTADDR
+export PGHOST=$HOME PGUSER=postgres PGOPTIONS='-c client_min_messages=error' LC_ALL=C
+archive=
+if [ -d "$DUMP" ]; then
+  archive=$(find "$DUMP" -name toc.dat | head -n 1)
+  archive=${archive%/toc.dat}
+elif [ "$(head -c 5 "$DUMP")" = PGDMP ] || [ "$(head -c 7 "$DUMP")" = toc.dat ]; then
+  archive=$DUMP
+fi
+statements() {
+  if [ -z "$archive" ]; then cat "$DUMP"; else pg_restore --no-owner --no-acl --no-tablespaces -f - "$archive"; fi
+}
+opening() { statements 2> /dev/null | head -c 8192; }
+kind=database
+case $(opening | head -n 3) in *'database cluster dump'*) kind='database cluster' ;; esac
 """
 
-START = f"""
+INSPECT = rf"""{_ENVIRONMENT}
+if [ -n "$archive" ]; then
+  command -v pg_restore > /dev/null || pg_restore || exit
+  if ! pg_restore -f /dev/null "$archive" 2> inspect.log; then
+    grep -q -e 'unsupported version' -e 'does not support' inspect.log && exit {UNSUPPORTED}
+    exit {INCOMPLETE}
+  fi
+  name=$(pg_restore --list "$archive" | sed -n '1,9s/^; *dbname: //p')
+elif [ -d "$DUMP" ]; then
+  [ -z "$(find "$DUMP" -name '[0-9]*.dat*')" ] || exit {INCOMPLETE}
+  exit {UNSUPPORTED}
+else
+  case $(head -c 7 "$DUMP") in --* | pg_dump) ;; *) exit {UNSUPPORTED} ;; esac
+  tail -c 300 "$DUMP" | grep -q "^-- PostgreSQL $kind dump complete" || exit {INCOMPLETE}
+  name=$(opening | sed -n 's/^\\connect \([A-Za-z0-9_]*\)$/\1/p' | head -n 1)
+fi
+[ -n "$DATABASE" ] || [ "$kind" != database ] || echo "database=${{name:-postgres}}"
+"""
+"""Reads an archive to its end, or looks for the last comment of an SQL file."""
+
+START = rf"""{_ENVIRONMENT}
 set -e
-cd {HOME}
-{_ENVIRONMENT}
-initdb --pgdata=data --username=postgres --auth=trust --encoding=UTF8 --locale=C --no-sync > initdb.log
-printf '%s\\n' "listen_addresses = ''" "unix_socket_directories = '{HOME}'" 'fsync = off' >> data/postgresql.conf
-pg_ctl --pgdata=data --log=server.log --wait start > /dev/null
-[ "$1" = postgres ] || createdb --template=template0 "$1"
+if ! id -un > /dev/null 2>&1; then
+  echo "postgres:x:$(id -u):$(id -g)::$HOME:/bin/sh" > passwd
+  echo "postgres:x:$(id -g):" > group
+  LD_PRELOAD=$(find /usr/lib* /opt -name libnss_wrapper.so 2> /dev/null | head -n 1)
+  export LD_PRELOAD NSS_WRAPPER_PASSWD=$HOME/passwd NSS_WRAPPER_GROUP=$HOME/group
+fi
+initdb --pgdata=data --username=postgres --auth=trust --encoding=UTF8 --locale=C --no-sync > /dev/null
+printf '%s\n' "$settings" "listen_addresses = ''" "unix_socket_directories = '$HOME'" 'fsync = off' \
+  'max_worker_processes = 0' 'max_logical_replication_workers = 0' 'max_wal_size = 256MB' \
+  'dynamic_shared_memory_type = mmap' >> data/postgresql.conf
+PGSERVICE=none pg_ctl --pgdata=data --log=server.log --wait --timeout=300 start || {{ tail -n 5 server.log; exit 1; }}
 """
+"""initdb needs a user name, which some images provide only through nss_wrapper. Without background workers no job or
+subscription runs. PGSERVICE names no service, so that dblink and postgres_fdw cannot connect to any server."""
 
-_UNKNOWN_FORMAT = 3
-
-LOAD = f"""
-{_ENVIRONMENT}
-case "$(head -c 2 "$2" | od -An -tx1)" in
-  ' 1f 8b') content() {{ gzip -dc "$1"; }} ;;
-  *) content() {{ cat "$1"; }} ;;
-esac
-case "$(content "$2" 2> /dev/null | head -c 2)" in
-  '' | --) content "$2" | psql --no-psqlrc --quiet --output=/dev/null --dbname="$1" ;;
-  PG) content "$2" | pg_restore --no-owner --no-privileges --dbname="$1" ;;
-  *) exit {_UNKNOWN_FORMAT} ;;
-esac
+LOAD = rf"""{_ENVIRONMENT}
+if [ "$kind" = database ] && [ "$DATABASE" != postgres ] && ! opening | grep -q '^CREATE DATABASE '; then
+  encoding=$(opening | sed -n "s/^SET client_encoding = '\(.*\)';/\1/p" | head -n 1)
+  createdb --template=template0 --encoding="${{encoding:-UTF8}}" -- "$DATABASE" || exit
+  export PGDATABASE="$DATABASE"
+fi
+{{
+  statements | sed '/^CREATE DATABASE /s/ TABLESPACE = [^ ;]*//' |
+    psql --no-psqlrc --quiet --echo-errors --set=VERBOSITY=verbose --output=/dev/null --file=-
+  echo "psql exited with code $?"
+}} 2>&1 | sed -n -e '/^psql:[^ ]* ERROR: /{{x;/./p;d;}}' -e '/^psql:[^ ]* STATEMENT: /{{H;s/.*//;x;s/\n/ /;p;d;}}' \
+  -e '/^psql exited /{{x;/./p;x;p;d;}}' -e '/^pg_restore: error/p' -e '/No space left on device/p'
 """
-"""Loads a dump in pg_dump's custom format or as SQL (including pg_dumpall), optionally compressed with gzip. The
-database keeps its original name, because a dump may refer to it. Rejected statements are printed to standard error, and
-their effect is missing from the tables."""
+"""Prints each error on one line with the start of its statement. The database keeps its name, because a dump may refer
+to it."""
+
+ERROR = (
+    r"^psql:\S* (ERROR): +([0-9A-Z]{5}):(?:.* STATEMENT: +((?:COPY|INSERT INTO|ALTER TABLE ONLY"
+    r"|CREATE (?:DATABASE|TABLE|EXTENSION IF NOT EXISTS|(?:UNIQUE )?INDEX|VIEW|FUNCTION)) [\w.]+))?"
+    r"|^psql:\S* (ERROR)|^(psql exited with code [1-9]\d*)|^(pg_restore: error)"
+)
+
+HARMLESS = (
+    r"ERROR: +(?:42704: role |42P04: |42P06: |08001: .* STATEMENT: +REFRESH )"
+    r"| STATEMENT: +(?:DROP|GRANT|REVOKE|COMMENT ON|(?:CREATE|ALTER) (?:ROLE|TABLESPACE)|ALTER DEFAULT PRIVILEGES"
+    r"|SET (?:SESSION AUTHORIZATION|default_tablespace|transaction_timeout)|ALTER .* OWNER TO"
+    r"|ALTER TABLE .* DROP (?:CONSTRAINT|DEFAULT))\b"
+)
+"""Errors about roles, privileges and tablespaces, about what ``--clean`` drops from an empty server, and about a
+materialized view that needs another server."""
 
 
-class Scratch(DumpFiles):
-    """A running helper pod with the dumps mounted. Implements `ScratchServer`."""
-
-    def restore(self, path: str) -> str:
-        """Starts the server, loads the dump, and returns the errors that the restore printed.
-
-        Raises `Inconclusive` if the server does not start, or if the file is not in a supported format.
-        """
-        started = self._pod.run(START, self._plan.database, timeout=120)
-        if started.code:
-            raise Inconclusive(f"no server could be started for the dump: {started.stderr.strip()[-500:]}")
-        done = self._pod.run(LOAD, self._plan.database, path, timeout=self._plan.takes)
-        if done.code == _UNKNOWN_FORMAT:
-            raise Inconclusive(
-                f"{path} is not a dump in a supported format",
-                remedy="dump in pg_dump's custom format or as SQL, with gzip or without, or name the dump as `file`",
-            )
-        # Keep only the error lines: the lines around them quote table data.
-        errors = [line for line in done.stderr.splitlines() if re.search("error:|gzip:", line, re.IGNORECASE)]
-        return "; ".join(errors[:3])[:500]
-
-    def sql(self) -> Psql:
-        """Returns a session with the restored database. The caller closes it."""
-        pod, plan = self._pod, self._plan
-        return Psql(pod.client, pod.name, pod.namespace, database=plan.database, host=HOME, timeout=plan.takes)
-
-    def digests(self, like: Mapping[str, Table]) -> dict[str, Table]:
-        """Returns the digest of each restored table."""
-        with self.sql() as sql:
-            return read_digests(sql, like)
-
-
-@contextmanager
-def running(cluster: Cluster, like: Object, container: str, claim: str, plan: ApplicationPlan) -> Iterator[Scratch]:
-    """Runs the pod during the block, with the image and the security context of the server's pod ``like``. Raises the
-    errors of `pytest_k8sha.backup.helper_pod.running`."""
-    manifest = helper_pod.manifest(like, {DUMPS: claim}, container=container)
-    with helper_pod.running(cluster, manifest, plan.namespace) as pod:
-        yield Scratch(pod, plan)
+def scripts(source: Sql) -> DumpScripts:
+    """Returns the scripts for the dumps of a server."""
+    settings = "\n".join(str(line) for (line,) in source(_SETTINGS))
+    start = f"settings={shlex.quote(settings)}\n{START}"
+    return DumpScripts(INSPECT, start, LOAD, ERROR, HARMLESS, directory=r"(.*)/(?:toc|\d+)\.dat(?:\.\w+)?")
 
 
 keep_earlier_names(__name__)

@@ -6,48 +6,102 @@ meantime must contain them.
 
 from __future__ import annotations
 
+import math
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.backup.databases.dump_restore import Table
+from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.systems.postgres.transactions import WRAPAROUND, Transactions
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
+    from pytest_k8sha.backup.plan import ApplicationPlan
     from pytest_k8sha.probes.stores import Sql
+    from pytest_k8sha.systems.postgres.psql import Psql
 
 FULL_SAMPLE_BYTES = 1 << 17
 """The table size in bytes up to which every row's hash is sampled. Larger tables are sampled at 1 in 16, 1 in 256, and
 so on."""
 
+_SESSION = """SET default_transaction_read_only = on; SET search_path = pg_catalog; SET extra_float_digits = 3;
+SET row_security = off; SET statement_timeout = {milliseconds}"""
+"""Overrides the settings of a database or role that change how a row is printed, or hide rows."""
+
+_DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1"
+
 TABLES = """
-SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname), pg_relation_size(c.oid)
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname), pg_relation_size(c.oid), c.oid, t.xmin,
+(SELECT string_agg(DISTINCT a.xmin::text, ' ') FROM pg_attribute a WHERE attrelid = c.oid),
+(SELECT md5(string_agg(concat_ws(' ', attname, format_type(atttypid, atttypmod),
+(SELECT string_agg(enumlabel, ' ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid IN (u.oid, u.typelem))),
+',' ORDER BY attnum)) FROM pg_attribute JOIN pg_type u ON u.oid = atttypid WHERE attrelid = c.oid AND attnum > 0)
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_type t ON t.oid = c.reltype
 WHERE c.relkind = 'r' AND c.relpersistence = 'p' AND n.nspname !~ '^(pg_|information_schema$)'
 AND c.relname !~ '^k8sha_' AND NOT EXISTS (SELECT FROM pg_depend d
 WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')
 ORDER BY 1
 """.strip().replace("\n", " ")
-"""Lists the tables that a dump contains. Excludes system tables, tables of extensions, and the test tables of k8sha."""
+"""Lists the tables that a dump contains, with the transactions that named them and defined their columns. Excludes
+system tables, tables of extensions, and the test tables of k8sha."""
 
 ROWS = """
 SELECT count(*), coalesce(sum(('x' || substr(hash, 1, 16))::bit(64)::bigint::numeric), 0),
-coalesce(sum(writer::numeric), 0),
+coalesce(sum(writer::numeric), 0), coalesce(max(writer::bigint), 0),
 coalesce(string_agg(substr(hash, 1, 16) || ':' || writer, ' ') FILTER (WHERE right(hash, {width}) = '{zeros}'), '')
-FROM (SELECT md5(k8sha_row::text) AS hash, k8sha_row.xmin::text AS writer FROM ONLY {name} k8sha_row) k8sha_rows
+FROM (SELECT md5(k8sha_row::text) AS hash, k8sha_row.xmin::text AS writer FROM ONLY {name} k8sha_row
+OFFSET 0) k8sha_rows
 """.strip().replace("\n", " ")
 """``xmin`` is the transaction that wrote a row. It also differs if a row was changed and then changed back."""
 
 
-def read(sql: Sql, like: Mapping[str, Table] | None = None) -> dict[str, Table]:
-    """Returns the digest of each table by its quoted name, sampled as in ``like``. Raises the errors of ``sql``."""
+def read_server(
+    connect: Callable[[str], Psql], plan: ApplicationPlan, like: Mapping[str, Table] | None
+) -> dict[str, Table]:
+    """Returns the digests of the plan's database, or those of all databases as ``DATABASE.SCHEMA.TABLE``."""
+    with connect("postgres") as sql:
+        databases = [str(name) for (name,) in sql(_DATABASES) if plan.only_database in {"", name}]
     tables = {}
-    for name, size in sql(TABLES):
-        before = (like or {}).get(str(name))
-        width = before.width if before else _width(int(size))
-        [(rows, digest, writers, sample)] = sql(ROWS.format(name=name, width=width, zeros="0" * width))
-        tables[str(name)] = Table(int(rows), str(digest), str(writers), tuple(str(sample).split()), width)
+    for database in databases:
+        quoted = database.replace("\\", "\\\\").replace("'", "\\'")  # libpq would read a name with = as settings
+        with connect(f"dbname='{quoted}'") as sql:
+            sql(_SESSION.format(milliseconds=min(math.ceil(plan.takes * 1000), 2**31 - 1)))
+            tables |= read(sql, like, f"{database}." if plan.all_databases else "")
     return tables
+
+
+def read(sql: Sql, like: Mapping[str, Table] | None = None, prefix: str = "") -> dict[str, Table]:
+    """Returns the digest of each table by ``prefix`` and its quoted name, sampled as in ``like``. Raises the errors of
+    ``sql``."""
+    transactions, found = Transactions.read(sql), []
+    for name, size, oid, named, defined, columns in sql(TABLES):
+        before = (like or {}).get(f"{prefix}{name}")
+        width = before.width if before else _width(int(size))
+        try:
+            [(rows, digest, writers, newest, sample)] = sql(ROWS.format(name=name, width=width, zeros="0" * width))
+        except SqlRefused as error:
+            if str(error).endswith("(42P01)"):  # it was dropped since it was listed
+                continue
+            raise
+        transactions.add_file(sql, int(oid), int(newest))
+        table = Table(int(rows), str(digest), str(writers), tuple(str(sample).split()), width, columns=str(columns))
+        found.append((f"{prefix}{name}", (table, str(named), str(defined).split(), int(newest))))
+    return {name: _dated(sql, transactions, *facts) for name, facts in found}
+
+
+def _dated(sql: Sql, transactions: Transactions, table: Table, named: str, defined: list[str], newest: int) -> Table:
+    """Adds the times. A row counts as new when its table is renamed or its columns change."""
+    rows = [row.split(":") for row in table.sample]
+    times = transactions.commit_times(sql, {named, *defined, *(xid for _, xid in rows)})
+    altered = max(times[xid] for xid in (named, *defined))
+    return replace(
+        table,
+        created=times[named],
+        written=max(altered, transactions.committed_by(newest)) if transactions.next_id < WRAPAROUND else None,
+        row_times=tuple((row, max(altered, times[xid])) for row, xid in rows),
+    )
 
 
 def _width(size: int) -> int:
