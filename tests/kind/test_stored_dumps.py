@@ -99,6 +99,7 @@ class Shop:
     database: PostgresDatabase
     plans: dict[str, ApplicationPlan]
     uploads: dict[str, bytes]
+    dumped_at: float = 0.0
 
     def run(self, statements: str, database: str = "shop") -> None:
         with self.database.sql(MEMBER, database, timeout=120) as sql:
@@ -135,8 +136,9 @@ def shop(kind_cluster: Cluster, postgres_image: str) -> Iterator[Shop]:
             shop.plans[name] = shop.trials.add(backup[-1], name, script, **keys)
         for name, mutant in MUTANTS.items():
             shop.plans[name] = shop.trials.add(mutant.changed(backup)[-1], name, database="shop")
+        _clock.pause(provable.left + 2)
+        shop.dumped_at = _clock.now()
         shop.uploads = {"all": shop.output("pg_dumpall --clean | gzip"), "tar": shop.output("pg_dump -Ft shop")}
-        _clock.pause(provable.left)
         shop.trials.run(*shop.plans.values())
         shop.run(AFTER)
         yield shop
@@ -169,7 +171,7 @@ def test_a_bad_dump_of_a_successful_job_fails(mutant: Mutant, shop: Shop, matrix
     """The findings give the cause, and quote none of the dump's data."""
     judge = shop.trials.restore(shop.plans[mutant.name], **mutant.plan.get("objectives", {}))
     matrix.put("RST-APP-002", f"stored-dumps/{mutant.name}", str(judge.conclude()[0]))
-    assert codes(judge) == CODES[mutant.name], text_of(judge)
+    assert {f.code for f in judge.findings if f.verdict is Verdict.FAILED} == CODES[mutant.name], text_of(judge)
     failed = "\n".join(line for line in text_of(judge).splitlines() if line.startswith("failed"))
     assert [words for words in mutant.says if words not in failed] == [], failed
     assert "confidential" not in f"{judge.findings}{judge.tables}"
@@ -190,7 +192,8 @@ def restore_objects(shop: Shop, minio: MinioServer, objects: dict[str, bytes], *
         client.create_bucket(Bucket=bucket)
         for key, content in objects.items():
             client.put_object(Bucket=bucket, Key=key, Body=content)
-    keys = {"cronjob": "backup-all", "bucket": bucket, "endpoint": minio.url, **keys}
+    takes = _clock.now() - shop.dumped_at  # no Job shows when these dumps began
+    keys = {"cronjob": "backup-all", "bucket": bucket, "endpoint": minio.url, "takes": takes, **keys}
     return shop.trials.restore(ApplicationPlan(namespace=shop.trials.namespace, **keys))
 
 

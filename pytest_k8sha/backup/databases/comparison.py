@@ -105,7 +105,8 @@ def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: b
     equal = (_hashes(table) & _hashes(restored)).total()
     if older:
         proof = f"all {older.total()} sampled rows from before the dump were restored"
-        rest = f"{len(table.sample) - equal} that may be newer could not be compared"
+        newer = len(table.sample) - equal
+        rest = f"{newer} that may be newer could not be compared" if newer else "the other differences may be newer"
         return TableResult(Verdict.PASSED, f"{counts}; {proof}, and {rest}", shares_rows=True)
     description = f"{counts}; {equal} of {len(table.sample)} sampled rows match, and the others may have changed since"
     return TableResult(Verdict.NOT_EVALUATED, description, shares_rows=bool(equal))

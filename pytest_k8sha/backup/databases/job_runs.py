@@ -9,7 +9,7 @@ from pytest_k8sha.kube.objects import controller
 from pytest_k8sha.kube.timestamps import seconds_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from pytest_k8sha.kube.resources import Object
 
@@ -41,9 +41,10 @@ def runs(cronjob: Object, jobs: Iterable[Object]) -> list[Run]:
     return found
 
 
-def is_unfinished(written: float, known: Iterable[Run]) -> bool:
-    """Whether an active run may still be writing a file that was last written at that time."""
-    return any(run.end is None and written >= run.start - CLOCK_SKEW for run in known)
+def is_unfinished(written: float, known: Sequence[Run]) -> bool:
+    """Whether only an active run can have written a file at that time. A run that hangs does not hide later ones."""
+    is_after_active = any(run.end is None and written >= run.start - CLOCK_SKEW for run in known)
+    return is_after_active and start_of(written, known) is None
 
 
 def start_of(written: float, known: Iterable[Run]) -> float | None:

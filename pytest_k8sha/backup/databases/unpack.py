@@ -1,7 +1,7 @@
 """The script that decompresses and extracts a dump, and detects damage to those layers."""
 
 EMPTY, DAMAGED, NO_PROGRAM, NO_SPACE = 95, 96, 97, 98
-"""The exit codes of `UNPACK`. For `DAMAGED` and `NO_PROGRAM` it prints the format."""
+"""The exit codes of `UNPACK`. For `DAMAGED` and `NO_PROGRAM` it prints the program."""
 
 UNPACK = f"""
 bytes() {{ od -An -tx1 -j "$1" -N "$2" dump 2> /dev/null | tr -d ' \\n'; }}
@@ -10,6 +10,9 @@ damaged() {{
   echo "$1"
   exit {DAMAGED}
 }}
+for program in find od tail tr wc; do
+  command -v $program > /dev/null || {{ echo $program; exit {NO_PROGRAM}; }}
+done
 : > unpack.log
 for layer in 1 2 3 4; do
   [ -f dump ] || break
@@ -20,6 +23,7 @@ for layer in 1 2 3 4; do
     425a68*) program=bzip2 ;;
     fd377a585a00) program=xz ;;
     04224d18*) program=lz4 ;;
+    000000000000) [ "$(tr -d '\\000' < dump | head -c 1 | wc -c)" -eq 1 ] && break; exit {EMPTY} ;;
     *) [ "$(bytes 257 5)" = 7573746172 ] || break; program=tar ;;
   esac
   if [ $program = tar ]; then
@@ -28,7 +32,7 @@ for layer in 1 2 3 4; do
     mkdir unpacked && tar -xof dump -C unpacked 2> unpack.log || damaged tar
     rm dump
     chmod -R u+rwX unpacked
-    if [ "$(find unpacked -type f | wc -l)" -eq 1 ] && [ "$(find unpacked -mindepth 1 -type d | wc -l)" -eq 0 ]; then
+    if [ "$(find unpacked -type f | wc -l)" -eq 1 ]; then
       mv "$(find unpacked -type f)" dump && rm -r unpacked
     else
       mv unpacked dump

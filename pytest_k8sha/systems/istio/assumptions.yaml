@@ -17,6 +17,10 @@ assumed:
     - AUDIT
     - istio.io/dry-run
     says: the action and the annotation of policies that deny nothing
+  no_proxy:
+    is: sidecar.istio.io/inject
+    at: https://istio.io/v1.1/docs/setup/kubernetes/additional-setup/sidecar-injection
+    says: a pod with the value "false" gets no proxy
 not_judged:
 - the selectors and rules of its policies
 - a root namespace with another name

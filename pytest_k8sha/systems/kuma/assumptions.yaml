@@ -9,5 +9,9 @@ assumed:
   policies:
     is: MeshTrafficPermission
     says: restricts inbound traffic; it is namespaced, but its `targetRef` can be the mesh
+  no_proxy:
+    is: kuma.io/sidecar-injection
+    at: https://github.com/kumahq/kuma/pull/607
+    says: a pod with the value "disabled" gets no proxy
 not_judged:
 - the selectors and rules of its policies

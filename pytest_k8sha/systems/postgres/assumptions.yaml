@@ -45,7 +45,16 @@ assumed:
     is: host all all all
     at: https://github.com/docker-library/postgres/blob/6edb0a8c4def40c371514b34aef9037ec82d9110/docker-entrypoint.sh
     says: the only line that the entrypoint adds to `pg_hba.conf`; it does not allow replication
+  dump_end:
+    is: PostgreSQL database cluster dump complete
+    at: https://github.com/postgres/postgres/blob/3e98c8ce50e46d58b91bf3ea806e995296dc5b91/src/bin/pg_dump/pg_dumpall.c
+    says: the last comment that pg_dumpall writes; that of pg_dump lacks the word "cluster"
+  checkpoint:
+    is: oldestActiveXid
+    at: https://github.com/postgres/postgres/blob/0239800893ef4901e3c085e06534934a485d3bf0/src/include/catalog/pg_control.h
+    says: an online checkpoint records its time and the oldest transaction that was still running; other checkpoints record none
 not_judged:
+- sequences, views, large objects, roles and unlogged tables in a dump
 - logical replication, and a standby cluster, in which no server accepts writes
 - values of `synchronous_commit` for other databases or roles; the test tables are in the database `postgres`
 - a clone in the same namespace whose pods have no operator's labels; its system identifier makes it a member

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.backup.plan import ApplicationPlan
     from pytest_k8sha.databases.engine import Replication, Server
+    from pytest_k8sha.databases.pod_database import PodDatabase
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.probes.writes import Outcome, Record
