@@ -21,6 +21,7 @@ from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.databases import operators
+from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.kube.execute import Executed, execute
@@ -162,7 +163,8 @@ def assert_good(judge: Judge) -> None:
 @pytest.mark.parametrize("name", FORMATS)
 def test_a_good_dump_passes_after_its_source_has_changed(name: str, shop: Shop, matrix: Matrix) -> None:
     judge = shop.trials.restore(shop.plans[name])
-    matrix.put("RST-APP-002", f"stored-dumps/good-{name}", str(judge.conclude()[0]))
+    if name == "custom":
+        matrix.put("RST-APP-002", "stored-dumps/good", str(judge.conclude()[0]))
     assert_good(judge)
 
 
@@ -245,7 +247,7 @@ def test_the_scratch_server_is_isolated_and_removed(shop: Shop) -> None:
         with Psql(cluster.client, name, namespace, container="server", host=HOME, timeout=60) as sql:
             assert sql("SHOW listen_addresses") == [("",)]
             sql("CREATE EXTENSION dblink")
-            with pytest.raises(Exception, match=r"could not establish connection \(08001\)"):
+            with pytest.raises(Inconclusive, match="08001 could not establish connection"):
                 sql(f"SELECT dblink_connect('host={HOME} user=postgres')")
         assert "could not translate host name" in shop.shell("psql --host=orders", name).stderr
         assert shop.shell("ls /k8sha; printenv POSTGRES_PASSWORD", name).stdout == "home\n"

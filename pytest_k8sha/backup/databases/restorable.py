@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.backup.databases import dump_stores, scratch_pod
+from pytest_k8sha.backup.databases.dump_files import DUMPS
 from pytest_k8sha.databases.engine import Server
 from pytest_k8sha.databases.pod_database import PodDatabase
 from pytest_k8sha.errors import K8shaError
@@ -66,10 +67,10 @@ class ClaimServer:
 
     def dump(self) -> tuple[str, int]:
         dump = dump_stores.newest(self._dumps)
-        return (str(dump), dump.size) if dump else ("", 0)
+        return (f"{DUMPS}/{dump.path}", dump.size) if dump else ("", 0)
 
     def restore(self, path: str) -> str:
-        self._pod.copy(next(dump for dump in self._dumps if str(dump) == path))
+        self._pod.copy(next(dump for dump in self._dumps if f"{DUMPS}/{dump.path}" == path))
         try:
             self._pod.inspect()
         except scratch_pod.BadDump as error:

@@ -63,7 +63,7 @@ def read_server(
     """Returns the digests of the plan's database, or those of all databases as ``DATABASE.SCHEMA.TABLE``."""
     with connect("postgres") as sql:
         databases = [str(name) for (name,) in sql(_DATABASES) if plan.only_database in {"", name}]
-    tables = {}
+    tables: dict[str, Table] = {}
     for database in databases:
         quoted = database.replace("\\", "\\\\").replace("'", "\\'")  # libpq would read a name with = as settings
         with connect(f"dbname='{quoted}'") as sql:
