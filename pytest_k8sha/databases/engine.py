@@ -80,6 +80,8 @@ class Status:
     """If this is a replica that would accept a client's write: the setting that allows it, and how to change it."""
     component: str = ""
     """For multi-primary replication: the same for all primaries that agree on each write. Otherwise empty."""
+    delayed: bool = False
+    """Whether this replica is configured to apply writes late. Only `Session.replication_problem` can judge it."""
 
 
 @dataclass(frozen=True)

@@ -72,6 +72,8 @@ class PodDatabase:
     """For how many replicas the application's clients wait before they count a write as acknowledged."""
     named: bool = False
     """Whether the plan names it."""
+    delayed: frozenset[str] = frozenset()
+    """The replicas that are configured to apply writes late."""
 
     def __str__(self) -> str:
         name = f"{self.engine.name} {self.namespace}/{self.name}"
@@ -224,7 +226,7 @@ class PodDatabase:
         }
 
     def connect(self, member: str, table: str) -> Connection:
-        return _TableConnection(self, member, table)
+        return TableConnection(self, member, table)
 
     def lagging(self, timeout: float) -> dict[str, str]:
         table = nonce("k8sha").replace("-", "_")
@@ -248,7 +250,7 @@ class PodDatabase:
 
             def has_record() -> bool:
                 try:
-                    return bool(session.read(table))
+                    return not session.replication_problem() if replica in self.delayed else bool(session.read(table))
                 except K8shaError as error:
                     raise AssertionError(str(error)) from error  # the table has not arrived, or the server is starting
 
@@ -265,7 +267,7 @@ class PodDatabase:
         return "it has not received a new write" + (f": {reason}" if reason else "")
 
 
-class _TableConnection:
+class TableConnection:
     """Implements `Connection` with a `Session`."""
 
     def __init__(self, database: PodDatabase, member: str, table: str) -> None:
@@ -285,6 +287,9 @@ class _TableConnection:
     def read(self) -> list[Record]:
         with closing(self._database.session(self._member)) as session:  # it may take longer than a write
             return session.read(self._table)
+
+    def status(self) -> Status:
+        return self._session.status()
 
     def term(self, seq: int) -> str:
         return self._terms.get(seq, "")

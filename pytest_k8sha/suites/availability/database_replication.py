@@ -84,8 +84,14 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
             )
             continue
         lagging = [f"{member}: {problem or 'it lags'}" for member, problem in problems.items()]
-        observation = (
-            f"{replicas} replicas received the leader's write" if replicas else "its leader is its only member"
+        delayed = sorted(database.delayed) if isinstance(database, PodDatabase) else []
+        observation = "; ".join(
+            [
+                f"{replicas - len(delayed)} replicas received the leader's write"
+                if replicas
+                else "its leader is its only member"
+            ]
+            + [f"{member} is delayed on purpose, and reports no problem" for member in delayed]
         )
         judge.that(
             replicas > 0 and not lagging,

@@ -11,6 +11,7 @@ from pytest_k8sha.databases import faults, pod_database
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes.traffic_thresholds import DEFAULTS
 from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
+from tests.unit.databases import fakes
 from tests.unit.databases.fakes import World, primary, replica
 
 
@@ -35,6 +36,14 @@ def test_a_replica_must_receive_a_new_write(world):
     assert run(database_replication.check_replication, world) == (Verdict.PASSED, [])
     world.servers["orders-1"].replicates = False
     assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["replication-lag"])
+
+
+def test_a_delayed_replica_is_judged_by_what_it_reports(world, monkeypatch):
+    world.pod("orders-2", replica(delayed=True))
+    world.servers["orders-2"].replicates = False
+    assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["replication-lag"])
+    monkeypatch.setattr(fakes._Session, "replication_problem", lambda _: "")
+    assert run(database_replication.check_replication, world) == (Verdict.PASSED, [])
 
 
 def test_a_ready_replica_that_cannot_be_asked_is_inconclusive(world):
