@@ -7,15 +7,15 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import _clock
-from pytest_k8sha._moved.databases import as_database
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.databases import operators
-from pytest_k8sha.errors import ApiError, Inconclusive, K8shaError
+from pytest_k8sha.drills import database_ledger
+from pytest_k8sha.drills.database_ledger import LeaderStore as LeaderStore
+from pytest_k8sha.errors import ApiError, K8shaError
 from pytest_k8sha.fleet import undo
 from pytest_k8sha.fleet.undo_names import BOOK
 from pytest_k8sha.kube import selectors
 from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import ledger_stores, writes
+from pytest_k8sha.probes import ledger_stores
 from pytest_k8sha.probes.api import apiread
 from pytest_k8sha.probes.availability import availability
 from pytest_k8sha.probes.ledger import Ledger
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import ExitStack
 
-    from pytest_k8sha.databases.operators import Connection, Database
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.fleet.cluster import Cluster
@@ -100,31 +99,6 @@ def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -
     return Source(f"requests to {target.name}", stack.enter_context(running).samples, probe.timeout)
 
 
-class LeaderStore:
-    """Writes to whichever member of a database accepts writes, like a client with a list of hosts."""
-
-    def __init__(self, system: Database, stack: ExitStack) -> None:
-        self._database, self._table = as_database(system), nonce("k8sha").replace("-", "_")
-        stack.enter_context(self._database.temporary_tables([self._table]))
-        self._connections: list[Connection] = [
-            self._database.connect(member, self._table) for member in self._database.members()
-        ]
-        for connection in self._connections:
-            stack.callback(connection.close)
-
-    def write(self, seq: int, payload: bytes) -> writes.Outcome:
-        for connection in self._connections.copy():
-            outcome = connection.write(seq, payload)
-            if outcome is not writes.Outcome.OK:
-                self._connections.append(self._connections.pop(0))
-            if outcome is not writes.Outcome.FAIL:  # only a refused write may be sent again
-                return outcome
-        return writes.Outcome.FAIL
-
-    def read(self) -> list[writes.Record]:
-        return operators.read_table(self._database, self._table)
-
-
 @dataclass
 class Writes:
     """The write ledger of a running drill."""
@@ -172,13 +146,9 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         volume = stack.enter_context(volume_store(cluster, *where, options.timeout))
         return f"a volume of {volume}, whose pod is deleted as soon as its node is not ready", volume
     if options.database:
-        namespace = options.namespace or "default"
-        systems = operators.discover(environment.cluster(options.cluster), [namespace])
-        if len(systems) != 1:
-            raise Inconclusive(
-                f"the ledger needs one {operators.engines()} cluster in {namespace}, and there are {len(systems)}"
-            )
-        return str(systems[0]), LeaderStore(systems[0], stack)
+        shards = database_ledger.find(environment.databases(options.cluster, options.namespace or "default"), options)
+        database = database_ledger.DatabaseStore([LeaderStore(shard, stack) for shard in shards])
+        return str(database), database
     from pytest_k8sha.failover.scenarios.traffic import forget
 
     service = options.url or environment.failover.plan.service.url

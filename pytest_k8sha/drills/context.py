@@ -10,6 +10,7 @@ from pytest_k8sha import _clock
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
 from pytest_k8sha.chaos.experiment import Aborted
+from pytest_k8sha.drills.database_causes import DatabaseSearch
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.errors import WaitTimeout
 from pytest_k8sha.model import Verdict
@@ -57,6 +58,7 @@ class Context:
         self.fault: Fault | None = None
         self.experiments: list[Experiment] = []
         self.leftovers: list[str] = []
+        self.database_search = DatabaseSearch(environment)
         self._next_poll = _clock.Deadline(0)
         self._lock = threading.Lock()
 

@@ -11,10 +11,13 @@ from pytest_k8sha._text import one_line
 from pytest_k8sha.chaos.preflight import quorum
 from pytest_k8sha.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills import workload_causes
+from pytest_k8sha.drills.database_causes import no_primary
+from pytest_k8sha.drills.database_ledger import DatabaseStore
 from pytest_k8sha.drills.spec import walk
 from pytest_k8sha.drills.workload_causes import Namespace, Nodes
 from pytest_k8sha.errors import ApiError, K8shaError, TransportError
 from pytest_k8sha.kube.objects import name_of
+from pytest_k8sha.model import Impact
 from pytest_k8sha.safety.secret_masks import Masks
 from pytest_k8sha.tenancy.object_reader import OBJECTS, Reader
 
@@ -103,10 +106,26 @@ class _Search:
             nodes = Nodes([], stopped, complete=False)
         names = self._namespaces(reader)
         causes = [cause for name in names[:NAMESPACES] for cause in self._namespace(reader, name, nodes)]
+        causes = self._databases(reader, names[:NAMESPACES]) + causes
         if len(names) > NAMESPACES:
             reader.missing.append(f"{len(names) - NAMESPACES} more namespaces")
         self.unread += [f"{cluster.name}: {line}" for line in reader.missing]
         return causes
+
+    def _databases(self, reader: Reader, namespaces: list[str]) -> list[Cause]:
+        """A database ledger already knows what each member says. Without one, the members are asked."""
+        ledger, writes, name = self._spec.ledger, self._context.monitor.writes, reader.cluster.name
+        if ledger and writes and isinstance(writes.store, DatabaseStore):
+            if self._context.drill.cluster_name(ledger.cluster) != name:
+                return []
+            self.searched.append(str(writes.store))
+            return [cause for shard in writes.store.shards if (cause := no_primary(shard.database, shard.members()))]
+        if reader.cluster.ceiling < Impact.DISRUPT or (self._spec.probe and self._spec.probe.ready):
+            return []
+        result = self._context.database_search.poll(name, namespaces, reader.clock)
+        self.searched += result.searched
+        reader.missing += result.unread
+        return result.causes
 
     def _namespaces(self, reader: Reader) -> list[str]:
         """Returns the namespaces that the service may run in, the most likely first."""

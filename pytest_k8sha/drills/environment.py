@@ -25,6 +25,7 @@ from pytest_k8sha.suites.undo_handlers import WAYS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.databases.operators import Database
     from pytest_k8sha.drills.drill import Drill
     from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.fleet.cluster import Cluster
@@ -51,6 +52,14 @@ class Environment:
 
     def cluster(self, name: str) -> Cluster:
         return self.clusters[self.drill.cluster_name(name)]
+
+    def databases(self, cluster: str, namespace: str) -> list[Database]:
+        """Returns the databases of a namespace: those that the cluster's restore plan names, and those discovered."""
+        from pytest_k8sha.backup import plan
+        from pytest_k8sha.databases import operators
+
+        path = self.drill.clusters[self.drill.cluster_name(cluster)].restore
+        return operators.discover(self.cluster(cluster), [namespace], plan.load(path).databases if path else ())
 
     def fleet_spec(self, name: str = "") -> FleetSpec:
         """Returns the spec of all clusters, or of the named one, with the drill's ceilings. Omits the images and

@@ -101,7 +101,8 @@ class Ledger(_Client):
 
     url: str = Field(default="", description="a service that supports PUT URL/BOOK/NUMBER and GET URL/BOOK")
     api: bool = Field(default=False, description="ConfigMaps in a namespace of the drill")
-    database: bool = Field(default=False, description="a table in the PostgreSQL cluster of `namespace`")
+    database: bool = Field(default=False, description="a table in the database of `namespace`")
+    name: str = Field(default="", description="the name of that database, if the namespace has several")
     failover: bool = Field(default=False, description="the service of the failover plan")
     store: str = Field(default="", description="a temporary bucket in this system of `namespace`, such as minio")
     storage_class: str = Field(default="", description="a file on a new volume of this StorageClass; needs `node`")

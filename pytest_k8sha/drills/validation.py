@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import _http
+from pytest_k8sha.backup import plan as restore_plan
 from pytest_k8sha.chaos.abort import Abort
 from pytest_k8sha.chaos.spec import ExperimentSpec, Metadata, Spec, text_of
 from pytest_k8sha.checks.catalogue import ID_PATTERN, SUITES, Catalogue
@@ -101,6 +102,8 @@ class Validation:
                     self._allow(name, Impact.EXERCISE)
                 if order.provider == "context":
                     kubeconfig.load(order.keys.get("kubeconfig"), order.argument)
+                if order.restore:
+                    restore_plan.load(order.restore)
 
     def _allow(self, cluster: str, impact: Impact) -> None:
         """Raises `UsageError` unless the cluster exists and its impact ceiling allows ``impact``."""
@@ -164,6 +167,8 @@ class Validation:
                 )
             if ledger.store:
                 ledger_stores.store_by_name(ledger.store)
+            if ledger.name and not ledger.database:
+                raise UsageError("`name` selects a database", value=ledger.name, remedy="add `database: true`")
             if ledger.failover:
                 self._members()
             elif ledger.url:

@@ -12,6 +12,7 @@ import pytest
 from pytest_k8sha.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills.clients import Source
 from pytest_k8sha.drills.context import Context
+from pytest_k8sha.drills.database_causes import DatabaseSearch
 from pytest_k8sha.drills.diagnosis import TEXT, diagnose
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.drills.outage_watcher import Capture, OutageWatcher
@@ -19,10 +20,12 @@ from pytest_k8sha.drills.spec import DrillSpec
 from pytest_k8sha.drills.workload_causes import Namespace, Nodes, find
 from pytest_k8sha.errors import ApiError
 from pytest_k8sha.failover.mechanisms.base import Status
+from pytest_k8sha.model import Impact
 from pytest_k8sha.probes.objective import Clause
 from pytest_k8sha.probes.outage import Fault
 from pytest_k8sha.probes.sample import Outcome, Sample
 from pytest_k8sha.safety.redact import Redactor
+from tests.unit.databases.fakes import Member, World, primary, replica
 
 Object = dict[str, Any]
 NOW = datetime(2026, 3, 10, 9, tzinfo=UTC)
@@ -105,7 +108,9 @@ def test_a_blocked_eviction_and_a_refused_pod() -> None:
     ]
 
 
-def diagnosed(lists: dict[str, list[Object]], secret: str = "", status: Status | None = None) -> Diagnosis:
+def diagnosed(
+    lists: dict[str, list[Object]], secret: str = "", status: Status | None = None, databases: Any = ()
+) -> Diagnosis:
     """Diagnoses a cluster that forbids every list but ``lists``, for a probe of a Service in the namespace shop."""
 
     def request(method: str, path: str, **_: Any) -> Object:
@@ -113,8 +118,8 @@ def diagnosed(lists: dict[str, list[Object]], secret: str = "", status: Status |
             raise ApiError(403, method=method, path=path, reason="Forbidden")
         return {"metadata": {}, "items": lists[resource]}
 
-    east = SimpleNamespace(name="east", client=SimpleNamespace(request=request))
-    environment = SimpleNamespace(clusters={"east": east}, stopped_nodes=set())
+    east = SimpleNamespace(name="east", client=SimpleNamespace(request=request), ceiling=Impact.DISRUPT)
+    environment = SimpleNamespace(clusters={"east": east}, stopped_nodes=set(), databases=lambda *_: databases)
     if status:
         environment.failover = SimpleNamespace(first="east", mechanism=SimpleNamespace(status=lambda: status))
     people, steps = {"operator": "Ada", "approver": "Carla"}, [{"name": "wait", "wait": "1s"}]
@@ -126,10 +131,24 @@ def diagnosed(lists: dict[str, list[Object]], secret: str = "", status: Status |
     context = SimpleNamespace(
         drill=SimpleNamespace(spec=spec, clusters=["east"], cluster_name=lambda _: "east", manifests={}),
         environment=environment,
+        monitor=SimpleNamespace(writes=None),
+        database_search=DatabaseSearch(cast("Any", environment)),
         recorder=SimpleNamespace(wall=lambda: NOW, redactor=redactor),
         experiments=[SimpleNamespace(cluster=east, report=SimpleNamespace(targets=()))],
     )
     return diagnose(cast("Context", context))
+
+
+def test_a_database_without_a_primary_is_a_cause(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = World(monkeypatch)
+    world.pod("cart-0", primary())
+    world.pod("orders-0", Member(None))
+    world.pod("orders-1", replica())
+    diagnosis = diagnosed({"pods": []}, databases=world.discover())
+    (cause,) = diagnosis.causes
+    assert (cause.reason, cause.subject) == ("NoPrimary", "Toy shop/orders")
+    assert cause.message.endswith("orders-0 could not be asked (wrong password); orders-1 is a replica")
+    assert "Toy shop/cart" in diagnosis.searched
 
 
 def test_a_secret_is_redacted_before_its_text_is_cut() -> None:

@@ -76,6 +76,7 @@ def test_ten_mistakes_are_reported_and_nothing_runs(tmp_path: Path) -> None:
         (f"{LOCAL}objectives: {{rto: 1m}}\nprobe: {{api: true}}\nsteps: [{{name: a, wait: 1s}}]", "no step is a fault"),
         (f"{LOCAL}bia: {BIA}\nservice: 网上商店\nprobe: {{api: true}}\nsteps: [{FAULT}]", "measures the data loss"),
         (f"{LOCAL}bia: {BIA}\nservice: 网上商店\nobjectives: {{rto: 1h}}\nsteps: [{FAULT}]", "the 30m of the BIA"),
+        (f"{LOCAL}ledger: {{api: true, name: orders}}\nsteps: [{FAULT}]", "`name` selects a database"),
         (f"{LOCAL}steps: [{{name: a, switch: west}}]", "needs a failover plan"),
     ],
 )
@@ -85,11 +86,18 @@ def test_drill_that_could_not_show_its_claim_is_refused(tmp_path: Path, body: st
         files.load(drill_file(tmp_path, body))
 
 
+def test_a_mistake_in_the_restore_plan_is_reported_before_the_drill_runs(tmp_path: Path) -> None:
+    (tmp_path / "restore.yaml").write_text("databases: [{engine: Toy, namespace: a, name: b, selector: {c: d}}]")
+    body = "clusters: {east: {restore: restore.yaml}}\nimpact: disrupt\nsteps: [{name: a, verify: AVL-DBS-009}]"
+    with pytest.raises(FileProblems, match=r"restore\.yaml:1: databases.0.engine: .*not a supported database"):
+        files.load(drill_file(tmp_path, body))
+
+
 def test_bundled_drills_are_valid() -> None:
     """The bundled drills pass the check and the published schema."""
     paths = sorted(bundled("fixtures", "drills").glob("*.drill.yaml"))
     validator = jsonschema.Draft202012Validator(schema.of("drill"))
-    assert len(paths) == 11
+    assert len(paths) == 12
     for path in paths:
         validator.validate(yaml.safe_load(path.read_text()))
         assert files.load(path).duration(longest=False) > 0

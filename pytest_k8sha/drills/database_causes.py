@@ -1,0 +1,85 @@
+"""Finds the databases that have no primary during a drill's outage."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import _clock
+from pytest_k8sha.continuity.drill_record import Cause
+from pytest_k8sha.databases.engine import Status
+from pytest_k8sha.databases.pod_database import PodDatabase
+from pytest_k8sha.errors import K8shaError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.databases.operators import Database
+    from pytest_k8sha.drills.environment import Environment
+
+MAX_AGE = 15.0
+"""Seconds for which a result describes the present. A diagnosis is repeated at least every 10 seconds."""
+
+
+def no_primary(database: Database, members: Mapping[str, Status | str]) -> Cause | None:
+    """Returns the cause if no member is a primary. ``members`` has the status of each, or why it is not known."""
+    if any(isinstance(status, Status) and status.primary for status in members.values()):
+        return None
+    states = [
+        f"{member} is a replica" if isinstance(status, Status) else f"{member} could not be asked ({status[:150]})"
+        for member, status in sorted(members.items())
+    ]
+    return Cause(
+        reason="NoPrimary",
+        subject=str(database),
+        message="; ".join(["no member reports that it is the primary", *states]),
+        remedy="check that a replica may be promoted, and that the failover mechanism is running and has its quorum",
+    )
+
+
+@dataclass
+class Result:
+    """The result of one search, in the terms of `pytest_k8sha.continuity.drill_record.Diagnosis`."""
+
+    causes: list[Cause] = field(default_factory=list)
+    searched: list[str] = field(default_factory=list)
+    unread: list[str] = field(default_factory=list)
+    done: threading.Event = field(default_factory=threading.Event)
+    ended: float = 0.0
+
+
+class DatabaseSearch:
+    """Asks the members of databases for their roles. That can take longer than a diagnosis may, so it continues in the
+    background, and the next diagnosis gets the result."""
+
+    def __init__(self, environment: Environment) -> None:
+        self._environment = environment
+        self._results: dict[str, Result] = {}
+
+    def poll(self, cluster: str, namespaces: Sequence[str], deadline: _clock.Deadline) -> Result:
+        """Returns the result of the cluster's search, and starts one unless it is running."""
+        result = self._results.get(cluster)
+        if result is None or (result.done.is_set() and _clock.now() - result.ended > MAX_AGE):
+            result = self._results[cluster] = Result()
+            arguments = (cluster, namespaces, result)
+            threading.Thread(target=self._search, args=arguments, name="k8sha-databases", daemon=True).start()
+        if not result.done.wait(deadline.left):
+            return Result(unread=["databases: their members have not responded yet"])
+        return self._results.pop(cluster)
+
+    def _search(self, cluster: str, namespaces: Sequence[str], result: Result) -> None:
+        try:
+            for database in (d for name in namespaces for d in self._environment.databases(cluster, name)):
+                if isinstance(database, PodDatabase):
+                    statuses, errors = database.statuses()
+                    cause = no_primary(database, {**statuses, **errors})
+                else:
+                    cause = None if database.primaries() else no_primary(database, {})
+                result.causes += [cause] if cause else []
+                result.searched.append(str(database))
+        except K8shaError as error:
+            result.unread.append(f"databases: {error.problem}")
+        finally:
+            result.ended = _clock.now()
+            result.done.set()

@@ -1,0 +1,115 @@
+"""The store of a drill's database ledger: finds the database, and writes to its primary."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha._moved.databases import as_database
+from pytest_k8sha.databases import operators
+from pytest_k8sha.databases.engine import Status
+from pytest_k8sha.databases.pod_database import PodDatabase, TableConnection
+from pytest_k8sha.errors import Inconclusive, K8shaError
+from pytest_k8sha.model import nonce
+from pytest_k8sha.probes.writes import Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from contextlib import ExitStack
+
+    from pytest_k8sha.databases.operators import Connection, Database
+    from pytest_k8sha.drills import spec
+    from pytest_k8sha.probes.writes import Record
+
+
+def find(databases: Sequence[Database], options: spec.Ledger) -> list[Database]:
+    """Returns the one database that the ledger means, or its shards. A cache counts only if it is named, or if there is
+    nothing else. Raises `Inconclusive` if there is no such database, or more than one."""
+    if options.name:
+        selected = [database for database in databases if database.name == options.name]
+    else:
+        selected = [d for d in databases if not (isinstance(d, PodDatabase) and d.exemption())] or list(databases)
+    if len({_title(database) for database in selected}) == 1:
+        return selected
+    wanted = f"database named {options.name}" if options.name else f"{operators.engines()} cluster"
+    raise Inconclusive(
+        f"the ledger needs one {wanted} in {options.namespace or 'default'}, and there are "
+        f"{len({_title(database) for database in selected})}",
+        allowed=sorted({database.name for database in databases}),
+        remedy="select one with `ledger.name`, or name it under `databases` in the restore plan of the drill's cluster",
+    )
+
+
+def _title(database: Database) -> str:
+    """Returns the name for reports, without the shard."""
+    return str(database).partition(", shard ")[0]
+
+
+class LeaderStore:
+    """Writes to whichever member of a database accepts writes, like a client with a list of hosts.
+
+    A write to a replica that is not read-only would make it diverge. So a member is asked for its role first, unless it
+    acknowledged the last write and no replica has been seen to accept writes.
+    """
+
+    def __init__(self, system: Database, stack: ExitStack) -> None:
+        self.database, self._table = as_database(system), nonce("k8sha").replace("-", "_")
+        stack.enter_context(self.database.temporary_tables([self._table]))
+        self._connections: deque[tuple[str, Connection]] = deque()
+        for member in self.database.members():
+            connection = self.database.connect(member, self._table)
+            stack.callback(connection.close)
+            self._connections.append((member, connection))
+        self._members: dict[str, Status | str] = {}
+        self._primary, self._has_writable_replica = "", False
+        for member, connection in self._connections:
+            self._may_write(member, connection)
+
+    def members(self) -> dict[str, Status | str]:
+        """Returns the last known status of each member, or why it is not known. Any thread may call this."""
+        return self._members.copy()
+
+    def write(self, seq: int, payload: bytes) -> Outcome:
+        for member, connection in self._connections.copy():
+            outcome = connection.write(seq, payload) if self._may_write(member, connection) else Outcome.FAIL
+            self._primary = member if outcome is Outcome.OK else ""
+            if not isinstance(connection, TableConnection):  # only its responses to writes show its role
+                is_known = outcome is not Outcome.INFO
+                self._members[member] = Status(outcome is Outcome.OK) if is_known else "it did not confirm a write"
+            if outcome is not Outcome.OK:
+                self._connections.rotate(-1)
+            if outcome is not Outcome.FAIL:  # only a refused write may be sent again
+                return outcome
+        return Outcome.FAIL
+
+    def _may_write(self, member: str, connection: Connection) -> bool:
+        if not isinstance(connection, TableConnection) or (member == self._primary and not self._has_writable_replica):
+            return True
+        try:
+            status = self._members[member] = connection.status()
+        except K8shaError as error:
+            self._members[member] = error.problem
+            return False
+        self._has_writable_replica |= bool(status.writable_replica)
+        return status.primary
+
+    def read(self) -> list[Record]:
+        return operators.read_table(self.database, self._table)
+
+
+@dataclass
+class DatabaseStore:
+    """Writes to the shards of a database in turn. Most databases have one."""
+
+    shards: Sequence[LeaderStore]
+
+    def __str__(self) -> str:
+        first = self.shards[0].database
+        return str(first) if len(self.shards) == 1 else f"the {len(self.shards)} shards of {_title(first)}"
+
+    def write(self, seq: int, payload: bytes) -> Outcome:
+        return self.shards[seq % len(self.shards)].write(seq, payload)
+
+    def read(self) -> list[Record]:
+        return [record for shard in self.shards for record in shard.read()]
