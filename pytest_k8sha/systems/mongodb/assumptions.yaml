@@ -1,0 +1,50 @@
+system: MongoDB
+source: https://www.mongodb.com/docs/manual/
+versions: []
+groups: []
+page: stateful.md
+read: the role, replica set configuration and collections of each server, with `mongosh` or `mongo` in its pod, or with PyMongo
+assumed:
+  not_applied:
+    is: NotWritablePrimary
+    at: https://github.com/mongodb/mongo/blob/007ba93486927dc7162c9b0f9d719e86b87fd8fe/src/mongo/base/error_codes.yml
+    says: only this error of a member that is not the primary counts as a refused write; after the others of its category, the write may have been applied
+  implicit_write_concern:
+    is: majority
+    at: https://www.mongodb.com/docs/v5.0/reference/mongodb-defaults/
+    says: the default write concern, unless the voting members that hold data are no more than a majority because of arbiters; then it is 1
+    since: "5.0"
+  direct_shard_access:
+    is: directShardOperations
+    at: https://www.mongodb.com/docs/manual/reference/supported-shard-direct-commands/
+    says: a user needs this role to write directly to a shard of a cluster that has several
+    since: "8.0"
+  bitnami_credentials:
+    is: [MONGODB_ROOT_USER, MONGODB_ROOT_PASSWORD, MONGODB_INITIAL_PRIMARY_ROOT_USER, MONGODB_INITIAL_PRIMARY_ROOT_PASSWORD]
+    at: https://github.com/bitnami/containers/blob/4fe538c531073079670e646b7ef9ddabded23d15/bitnami/mongodb/8.0/debian-12/rootfs/opt/bitnami/scripts/mongodb-env.sh
+    says: the administrator in Bitnami's image, by default `root`; with the suffix `_FILE`, a variable names a file
+  official_credentials:
+    is: [MONGO_INITDB_ROOT_USERNAME, MONGO_INITDB_ROOT_PASSWORD]
+    at: https://hub.docker.com/_/mongo
+    says: the administrator in the official image
+  percona_credentials:
+    is: [/etc/users-secret/MONGODB_DATABASE_ADMIN_USER, /etc/users-secret/MONGODB_DATABASE_ADMIN_PASSWORD]
+    at: https://github.com/percona/percona-server-mongodb-operator
+    says: the files in which Percona's operator gives each member its database administrator
+  operator_key_file:
+    is: /var/lib/mongodb-mms-automation/authentication/keyfile
+    at: https://github.com/mongodb/mongodb-kubernetes-operator
+    says: the only credential in a server container of MongoDB's operator; it is the password of the user `__system`
+  archive:
+    is: "0x8199e26d"
+    at: https://github.com/mongodb/mongo-tools/blob/master/common/archive/archive.go
+    says: the first four bytes of an archive of mongodump, in little-endian order
+  shell_telemetry:
+    is: disableTelemetry()
+    at: https://www.mongodb.com/docs/mongodb-shell/telemetry/
+    says: turns off the telemetry of mongosh
+not_judged:
+- the write concern that an application sets in its connection string or on a write
+- mongos, the cluster-wide default write concern of a sharded cluster, and dumps of a sharded cluster
+- servers that allow only X.509, LDAP or Kerberos logins
+- in a restored dump, indexes, users, and the fractions of numbers in nested documents

@@ -1,0 +1,79 @@
+"""Restores what mongodump writes: a directory, a tar archive of one, or an archive, with or without gzip."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts
+from pytest_k8sha.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.systems.mongodb import digests
+from pytest_k8sha.systems.mongodb.session import MongoSession
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.backup.databases.dump_restore import Table
+    from pytest_k8sha.backup.plan import ApplicationPlan
+    from pytest_k8sha.databases.engine import Server
+
+_FIND_ROOT = r"""
+first=$(find "$DUMP" -mindepth 2 -type f \( -name '*.metadata.json' -o -name '*.metadata.json.gz' \) | head -n 1)
+root=${first%/*/*}
+"""
+"""A dump has a directory for each database, and a tar archive may have more directories above those."""
+
+_INSPECT = f"""
+if [ -f "$DUMP" ]; then
+  [ "$(head -c 4 "$DUMP" | od -An -tx1)" = ' 6d e2 99 81' ] || exit {UNSUPPORTED}
+  [ "$(tail -c 4 "$DUMP" | od -An -tx1)" = ' ff ff ff ff' ] || exit {INCOMPLETE}
+  exit
+fi
+{_FIND_ROOT}
+[ -n "$first" ] || exit {UNSUPPORTED}
+if command -v gzip > /dev/null; then find "$root" -name '*.gz' -exec gzip -t {{}} + || exit {INCOMPLETE}; fi
+set -- "$root"/*/
+if [ $# = 1 ] && [ -z "$DATABASE" ] && [ "$1" != "$root/admin/" ]; then echo "database=$(basename "$1")"; fi
+"""
+
+_START = """
+mkdir data && mongod --dbpath data --bind_ip 127.0.0.1 --nounixsocket --setParameter ttlMonitorEnabled=false \
+  --fork --logpath "$HOME/server.log"
+"""
+
+_LOAD = f"""
+set -- --host=127.0.0.1 --stopOnError --bypassDocumentValidation
+[ -d "$DUMP" ] || exec mongorestore "$@" --archive="$DUMP"
+{_FIND_ROOT}
+case $first in *.gz) set -- "$@" --gzip ;; esac
+[ ! -f "$root/oplog.bson" ] || set -- "$@" --oplogReplay
+exec mongorestore "$@" --dir="$root"
+"""
+
+SCRIPTS = DumpScripts(
+    inspect=_INSPECT,
+    start=_START,
+    load=_LOAD,
+    error=r"\t(Failed|continuing through error):(?:.*?(unexpected EOF|invalid bson|corruption found|E11000))?",
+    directory=r"(.*)/[^/]+/(?!oplog\.bson)[^/]+\.(?:bson|metadata\.json)(?:\.gz)?",
+)
+
+
+class MongoDatabase(RestorableDatabase):
+    """A replica set, a shard or a standalone server."""
+
+    def is_dump_source(self) -> bool:
+        """A sharded cluster is dumped through mongos, and no shard has all of its documents."""
+        return not self.shard
+
+    def dump_scripts(self, member: str) -> DumpScripts:  # noqa: ARG002 - part of the Protocol
+        return SCRIPTS
+
+    def table_digests(
+        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+    ) -> dict[str, Table]:
+        with closing(MongoSession(server, plan.takes)) as session:
+            collections = digests.read(session, plan.only_database, like or {}, plan.takes)
+            if scratch:
+                return {name: collection.table for name, collection in collections.items()}
+            return digests.dated(session, collections, plan.takes)
