@@ -219,14 +219,15 @@ def test_each_shard_and_the_config_servers_are_a_database_and_mongos_is_none(run
         assert {str(database): database.members() for database in databases} == {
             f"MongoDB {SHARDED.name}/orders, shard orders-{number}": [f"orders-{number}"] for number in range(3)
         }
-        config, *shards = (database for database in databases if isinstance(database, PodDatabase))
-        assert config.lagging(5) == {}
-        with pytest.raises(SqlRefused, match=f"create a user on each shard with the roles {SHARD_ROLES}"):
-            shards[0].lagging(5)
-        user = {"createUser": "trials", "pwd": PASSWORD, "roles": re.split(r", | and ", SHARD_ROLES)}
-        command(shards[0], user)
-        shard = replace(shards[0], login=Login("trials"))
-        assert (shard.lagging(5), shard.replication().failover, config.replication().failover) == ({}, False, False)
+        config, shard, _ = (database for database in databases if isinstance(database, PodDatabase))
+        for database in (config, shard):
+            assert (database.lagging(5), database.replication().failover) == ({}, False)
+        command(shard, {"createUser": "trials", "pwd": PASSWORD, "roles": ["clusterMonitor", "readWriteAnyDatabase"]})
+        with closing(replace(shard, login=Login("trials")).session("orders-1")) as session:
+            with pytest.raises(SqlRefused, match=f"create a user on each shard with the roles {SHARD_ROLES}"):
+                session.create("k8sha_test")
+            command(shard, {"updateUser": "trials", "roles": re.split(r", | and ", SHARD_ROLES)})
+            session.create("k8sha_test")
 
 
 DUMP = 'mongodump --quiet --host "$HOST" --username admin --password "$PASSWORD" --authenticationDatabase admin'
