@@ -153,7 +153,7 @@ def running(
 ) -> Iterator[Trials]:
     """Deploys the set-ups, and waits until they are ready. ``images`` are variables of their files."""
     for name in images.values():
-        cluster.provider.ensure_image(cluster.state, name)
+        cluster.load_image(name)
     try:
         for setup in setups:
             deploy(cluster, fixtures, setup, images)
