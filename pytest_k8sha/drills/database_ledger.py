@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.databases.operators import Connection, Database
     from pytest_k8sha.drills import spec
     from pytest_k8sha.probes.writes import Record
+
+ELECTION_TIMEOUT = 30.0
 
 
 def find(databases: Sequence[Database], options: spec.Ledger) -> list[Database]:
@@ -56,6 +59,7 @@ class LeaderStore:
     def __init__(self, system: Database, stack: ExitStack) -> None:
         self.database, self._table = as_database(system), nonce("k8sha").replace("-", "_")
         stack.enter_context(self.database.temporary_tables([self._table]))
+        stack.callback(self._await_election)
         self._connections: deque[tuple[str, Connection]] = deque()
         for member in self.database.members():
             connection = self.database.connect(member, self._table)
@@ -65,6 +69,11 @@ class LeaderStore:
         self._primary, self._has_writable_replica = "", False
         for member, connection in self._connections:
             self._may_write(member, connection)
+
+    def _await_election(self) -> None:
+        """The table can be dropped only on a primary, and a failed drill ends as soon as it has removed its fault."""
+        with suppress(K8shaError):
+            operators.await_primary(self.database, ELECTION_TIMEOUT)
 
     def members(self) -> dict[str, Status | str]:
         """Returns the last known status of each member, or why it is not known. Any thread may call this."""

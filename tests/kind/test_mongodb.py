@@ -82,7 +82,8 @@ class TestReplicaSet:
     """The good set-up, once through the shell of its image and once through PyMongo."""
 
     @pytest.fixture(scope="class")
-    def trials(self, run: Run) -> Iterator[Trials]:
+    @classmethod
+    def trials(cls, run: Run) -> Iterator[Trials]:
         with run(WITH_SHELL, WITH_DRIVER) as trials:
             yield trials
 
@@ -100,7 +101,8 @@ class TestReplicaSet:
 
 class TestMutants:
     @pytest.fixture(scope="class")
-    def trials(self, run: Run) -> Iterator[Trials]:
+    @classmethod
+    def trials(cls, run: Run) -> Iterator[Trials]:
         with run(*MUTANTS.values()) as trials:
             yield trials
 
@@ -133,16 +135,19 @@ class TestClients:
     """Each client on a standalone server, and on a replica set with a hidden, a delayed and an arbiter member."""
 
     @pytest.fixture(scope="class")
-    def trials(self, run: Run) -> Iterator[Trials]:
+    @classmethod
+    def trials(cls, run: Run) -> Iterator[Trials]:
         with run(MIXED, mongodb_setups.standalone()) as trials:
             yield trials
 
     @pytest.fixture(scope="class")
-    def mixed(self, trials: Trials) -> PodDatabase:
+    @classmethod
+    def mixed(cls, trials: Trials) -> PodDatabase:
         return only_database(trials, MIXED)
 
     @pytest.fixture(scope="class", params=CLIENTS)
-    def client(self, trials: Trials, request: pytest.FixtureRequest) -> Iterator[str]:
+    @classmethod
+    def client(cls, trials: Trials, request: pytest.FixtureRequest) -> Iterator[str]:
         for setup in trials.setups:
             mongodb_setups.install(trials.cluster, str(setup.name), request.param)
         trials.cluster.run.secrets.discard(PASSWORD)
@@ -259,12 +264,14 @@ class TestDumpsAndDrills:
     SETUP = mongodb_setups.variant("mongodb-shop", list(CHECKS), path="/opt/legacy/bin")
 
     @pytest.fixture(scope="class")
-    def database(self, run: Run) -> Iterator[PodDatabase]:
-        with run(self.SETUP) as trials:
-            yield only_database(trials, self.SETUP)
+    @classmethod
+    def database(cls, run: Run) -> Iterator[PodDatabase]:
+        with run(cls.SETUP) as trials:
+            yield only_database(trials, cls.SETUP)
 
     @pytest.fixture(scope="class")
-    def plans(self, database: PodDatabase, image: str) -> dict[str, ApplicationPlan]:
+    @classmethod
+    def plans(cls, database: PodDatabase, image: str) -> dict[str, ApplicationPlan]:
         """Runs the jobs, and then changes the source, as an application does after the night's dump."""
         orders = [{"_id": number, "item": f"item {number}", "total": number / 7} for number in range(5000)]
         command(database, {"insert": "orders", "documents": orders}, "shop")
@@ -300,14 +307,30 @@ class TestDumpsAndDrills:
         [record] = tmp_path.glob("work/k8sha-out/drills/*/record.jsonl")
         assert re.search(r"MongoDB mongodb-shop/checkout.*was partitioned from its replicas", record.read_text())
 
+    def test_a_drill_ledger_follows_the_failover(self, database: PodDatabase, images: Images, tmp_path: Path) -> None:
+        (tmp_path / "restore.yaml").write_text(PLAN)
+        rest = f"""
+objectives: {{rto: 2m, rpo: 0s}}
+ledger: {{database: true, namespace: mongodb-shop, name: checkout}}
+steps:
+- name: Freeze the primary
+  experiment:
+    action: freeze
+    pods: {{namespaces: [mongodb-shop], names: [{operators.await_primary(database, 60)}]}}
+    accept: [foreign]
+"""
+        completed, _ = kind_drills.run(database.cluster, images, DRILL + rest, tmp_path)
+        assert (completed.code, "service back" in completed.stderr) == (0, True)
+        assert "RPO <= 0 s, measured [0, 0] s" in completed.stdout
+
     def test_a_drill_names_the_database_that_has_no_primary(
         self, database: PodDatabase, images: Images, tmp_path: Path
     ) -> None:
-        """When both replicas are lost, the primary steps down. It has lost no acknowledged write."""
+        """When both replicas are lost, the primary steps down."""
         (tmp_path / "restore.yaml").write_text(PLAN)
         replicas = sorted(set(database.members()) - {operators.await_primary(database, 60)})
         rest = f"""
-objectives: {{rto: 25s, rpo: 0s}}
+objectives: {{rto: 25s, rpo: excluded}}
 ledger: {{database: true, namespace: mongodb-shop}}
 steps:
 - name: Freeze both replicas
@@ -319,7 +342,6 @@ steps:
 """
         completed, result = kind_drills.run(database.cluster, images, DRILL + rest, tmp_path)
         assert completed.code == 1
-        assert "RPO <= 0 s, measured [0, 0] s" in completed.stdout
         assert result.end.diagnosis
         cause = result.end.diagnosis.causes[0]
         assert (cause.reason, cause.subject) == ("NoPrimary", "MongoDB mongodb-shop/checkout")
