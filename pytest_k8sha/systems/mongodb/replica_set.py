@@ -48,10 +48,10 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
     members, settings = config["members"], config.get("settings", {})
     voters = [member for member in members if member.get("votes", 1)]
     arbiters = sum(bool(member.get("arbiterOnly")) for member in voters)
-    others = [member for member in voters if member["host"] != hello["me"]]
+    peers = [member for member in voters if member["host"] != hello["me"]]
     majority = len(voters) // 2 + 1
-    has_candidate = any(member.get("priority", 1) and not member.get("arbiterOnly") for member in others)
-    can_fail_over = has_candidate and len(others) >= majority
+    has_candidate = any(member.get("priority", 1) and not member.get("arbiterOnly") for member in peers)
+    can_fail_over = has_candidate and len(peers) >= majority
 
     if concern := (defaults or {}).get("defaultWriteConcern"):
         w, source = concern.get("w", 1), "the default write concern"
@@ -93,18 +93,18 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
 
 def problem(status: Document, configured_delay: float) -> str:
     """Returns why a member does not replicate, from its reply to replSetGetStatus. Empty if that shows no reason."""
-    own = next(member for member in status["members"] if member.get("self"))
-    if own["stateStr"] != "SECONDARY":
-        return ": ".join(filter(None, [f"its state is {own['stateStr']}", own.get("infoMessage")]))
+    state = next(member for member in status["members"] if member.get("self"))
+    if state["stateStr"] != "SECONDARY":
+        return ": ".join(filter(None, [f"its state is {state['stateStr']}", state.get("infoMessage")]))
     primary = next((member for member in status["members"] if member["stateStr"] == "PRIMARY"), None)
     if primary is None:
         return "it cannot reach a primary"
-    lag = seconds(primary["optimeDate"]) - seconds(own["optimeDate"])
+    lag = seconds(primary["optimeDate"]) - seconds(state["optimeDate"])
     if configured_delay:
         is_late = lag > configured_delay + DELAY_TOLERANCE
         return f"it is {lag:.0f} s behind the primary, and its delay is {configured_delay:g} s" if is_late else ""
-    if not (own.get("syncSourceHost") or own.get("syncingTo")):
-        return ": ".join(filter(None, ["it has no sync source", own.get("infoMessage")]))
+    if not (state.get("syncSourceHost") or state.get("syncingTo")):
+        return ": ".join(filter(None, ["it has no sync source", state.get("infoMessage")]))
     return f"it is {lag:.0f} s behind the primary" if lag > 0 else ""
 
 
