@@ -135,7 +135,8 @@ class TestFourServers:
             )
             assert run.code is None, home.log.read_text()
         finally:
-            kill(run, group=True)
+            if run.code is None:
+                kill(run, group=True)
         assert leftovers(kind_cluster, namespace) == ["objects-2", "objects-3"]
         completed = home.run("recover")
         assert completed.code == 0, completed.stdout + completed.stderr
@@ -157,7 +158,7 @@ def test_the_mutant_fails(mutant: Mutant, kind_cluster: Cluster, image: str, tmp
 
 
 def test_the_bundled_drill(kind_cluster: Cluster, images: Images, image: str, tmp_path: Path) -> None:
-    """Uploads continue within the RTO while a server hangs, and none is lost."""
+    """Uploads continue within the RTO when a server is killed, and none is lost."""
     home = home_with(kind_cluster, tmp_path)
     text = bundled("fixtures", "drills", "storage-server.drill.yaml").read_text()
     text = text.replace("localhost/k8sha/minio:2", image).replace("../", f"{bundled('fixtures')}/")
@@ -165,6 +166,6 @@ def test_the_bundled_drill(kind_cluster: Cluster, images: Images, image: str, tm
     completed = home.run("drill", "run", "storage.drill.yaml", "--cluster", order(kind_cluster, images))
     print(completed.stderr, completed.stdout)  # noqa: T201 - the figures
     assert completed.code == 0
-    assert "service back" in completed.stderr
+    assert "kill took effect on Pod drill-objects/objects-3" in completed.stderr
     assert "RPO <= 0 s, measured [0, 0] s" in completed.stdout
     assert kind_cluster.resource("v1", "Namespace").find("drill-objects") is None

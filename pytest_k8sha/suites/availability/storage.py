@@ -77,10 +77,10 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
 
 def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem], summary: str) -> None:
     """Records one finding with all problems of an object. ``summary`` describes an object that has none."""
-    [problem] = combine(problems, judge.remedy) or [None]
-    if problem is None:
+    combined = combine(problems, judge.remedy)
+    if not combined:
         judge.ok(subject(resource), summary)
-    else:
+    for problem in combined:
         judge.bad(subject(resource), seen=str(problem), remedy=problem.remedy, code=problem.code)
 
 

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.fleet.cluster import Cluster
 
 SCRIPT = r"""
-command -v mc > /dev/null && command -v timeout > /dev/null || exit 127
+command -v mc > /dev/null || exit 127
 url=$1 limit=$2 content=$3; shift 3
 secret() { for file in "$1" "/run/secrets/$1"; do [ -f "$file" ] && cat "$file" && return; done; printf %s "$2"; }
 user=$(secret "$MINIO_ROOT_USER_FILE" "${MINIO_ROOT_USER:-${MINIO_ACCESS_KEY:-minioadmin}}")
@@ -36,13 +36,21 @@ trap 'rm -rf "$folder"' EXIT
 printf '{"version":"10","aliases":{"k8sha":{"url":"%s","accessKey":"%s","secretKey":"%s","api":"S3v4","path":"on"}}}' \
   "$url" "$(escape "$user")" "$(escape "$password")" > config.json
 printf '%s\n' "$content" > content
-MC_UPDATE=off NO_PROXY='*' timeout "$limit" mc --config-dir "$folder" --quiet --no-color --insecure "$@"
+MC_UPDATE=off NO_PROXY='*' mc --config-dir "$folder" --quiet --no-color --insecure "$@" &
+client=$!
+(trap 'kill $!; wait; exit' TERM; sleep "$limit" & wait; kill -9 "$client") > /dev/null 2>&1 &
+wait "$client" 2> /dev/null
+code=$?
+kill $! 2> /dev/null
+wait
+exit "$code"
 """
 """Finds the root credentials where the server does, and runs ``mc`` with a temporary configuration in memory. It does
-not verify certificates, which rarely name a pod's local address; a signed request does not contain the password."""
+not verify certificates, which rarely name a pod's local address; a signed request does not contain the password.
+BusyBox's ``timeout`` would leave a zombie process in the server's container for each request."""
 
 ALIAS = "k8sha"
-_NO_CLIENT, _TIMED_OUT = 127, frozenset({124, 143})
+_NO_CLIENT, _TIMED_OUT = 127, 137
 _EXEC_MARGIN = 10.0
 
 
@@ -63,10 +71,10 @@ class Client:
         done = execute(self.cluster.client, self.pod, self.namespace, command, container=self.container, timeout=limit)
         if done.code == _NO_CLIENT:
             raise Inconclusive(
-                f"container {self.container} of pod {self.namespace}/{self.pod} has no `mc` or no `timeout`",
+                f"container {self.container} of pod {self.namespace}/{self.pod} has no `mc`",
                 remedy="use a MinIO image that includes the client",
             )
-        if done.code in _TIMED_OUT:
+        if done.code == _TIMED_OUT:
             return Executed(done.code, done.stdout, f"no response within {timeout:g} s")
         return Executed(done.code, done.stdout, done.stderr.strip().removeprefix("mc: <ERROR> ")[-300:])
 

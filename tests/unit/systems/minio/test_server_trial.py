@@ -135,3 +135,12 @@ def test_the_client_gets_the_credentials_in_a_temporary_file(env: dict[str, str]
     alias = json.loads(done.stdout)["aliases"][client.ALIAS]
     assert (alias["accessKey"], alias["secretKey"]) == ("root", PASSWORD)
     assert not (tmp_path / done.stderr.strip()).exists()
+
+
+@pytest.mark.parametrize(("program", "limit", "code"), [("exec sleep 600", "1", 137), ("sleep 0.2; exit 3", "600", 3)])
+def test_the_script_ends_with_the_client_or_at_its_limit(program: str, limit: str, code: int, tmp_path: Path) -> None:
+    (tmp_path / "mc").write_text(f"#!/bin/sh\n{program}\n")
+    (tmp_path / "mc").chmod(0o755)
+    command = ["sh", "-c", client.SCRIPT, "sh", "http://127.0.0.1:9000", limit, "", "ls"]
+    done = _process.run(command, timeout=90, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, check=False)
+    assert done.code == code
