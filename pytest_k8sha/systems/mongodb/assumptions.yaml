@@ -43,6 +43,18 @@ assumed:
     is: disableTelemetry()
     at: https://www.mongodb.com/docs/mongodb-shell/telemetry/
     says: turns off the telemetry of mongosh
+  lint_image_entrypoint:
+    is: MONGO_INITDB_ROOT_USERNAME
+    at: https://github.com/docker-library/mongo/blob/2c69a57b939afb99266e8f97258adb178e9559e0/docker-entrypoint.sh
+    says: only the entrypoint of the official image reads it; the entrypoint also switches from root to the user `mongodb`
+  lint_image_data:
+    is: /data/db
+    at: https://github.com/docker-library/mongo/blob/2c69a57b939afb99266e8f97258adb178e9559e0/Dockerfile-linux.template
+    says: the data directory and a declared volume of the official image, which has no upload client and no `curl`
+  lint_old_sidecar:
+    is: OP_QUERY
+    at: https://github.com/cravall/mongo-k8s-sidecar/issues/132
+    says: the driver of `mongo-k8s-sidecar` sends this operation, which current servers refuse
 not_judged:
 - the write concern that an application sets in its connection string or on a write
 - mongos, the cluster-wide default write concern of a sharded cluster, and dumps of a sharded cluster
