@@ -199,7 +199,7 @@ def _databases(
             failover=entry.failover if entry else None,
             rpo=entry.rpo if entry else 0.0,
             wait_for_replicas=entry.wait_for_replicas if entry else 0,
-            named=entry is not None,
+            in_plan=entry is not None,
             delayed=frozenset(server.name for server in group if server.status and server.status.delayed),
         )
         databases.append(database)

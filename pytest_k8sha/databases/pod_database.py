@@ -70,7 +70,7 @@ class PodDatabase:
     """The seconds of acknowledged writes that a failover may lose."""
     wait_for_replicas: int = 0
     """For how many replicas the application's clients wait before they count a write as acknowledged."""
-    named: bool = False
+    in_plan: bool = False
     """Whether the plan names it."""
     delayed: frozenset[str] = frozenset()
     """The replicas that are configured to apply writes late."""

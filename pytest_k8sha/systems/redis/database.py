@@ -74,7 +74,7 @@ class RedisDatabase(RestorableDatabase):
 
     def exemption(self) -> str:
         pods = self.pods()
-        if self.named or self.shard or len(pods) != 1:
+        if self.in_plan or self.shard or len(pods) != 1:
             return ""
         if all(volume.keys() <= _TEMPORARY_VOLUMES for volume in pods[0]["spec"].get("volumes") or []):
             reason = "its pod has no persistent volume"

@@ -22,9 +22,10 @@ class Shard:
     @classmethod
     def parse(cls, lines: list[str]) -> Shard:
         """Returns the shard of the node that gave this reply to CLUSTER NODES."""
-        nodes = {words[0]: words for words in map(str.split, lines)}
-        slots = {name: [word for word in words[8:] if word[0] != "["] for name, words in nodes.items()}  # "[": moving
-        myself = next(words for words in nodes.values() if "myself" in words[2].split(","))
+        nodes = {columns[0]: columns for columns in map(str.split, lines)}
+        # An entry in brackets is a slot that is being moved.
+        slots = {name: [entry for entry in columns[8:] if entry[0] != "["] for name, columns in nodes.items()}
+        myself = next(columns for columns in nodes.values() if "myself" in columns[2].split(","))
         ranges = slots.get(myself[0] if myself[3] == "-" else myself[3], [])
         return cls(min(ranges, key=_first_slot, default=""), frozenset(nodes), any(slots.values()))
 

@@ -158,7 +158,7 @@ def test_only_an_unnamed_single_server_without_persistence_is_a_cache(volumes, s
         def session(self, *_):
             return Scripted({"CONFIG GET save": f'"save","{save}"', "CONFIG GET appendonly": '"appendonly","no"'})
 
-    assert bool(Database(None, DATABASE_ENGINES[0], "shop", "cache", {}, named=named).exemption()) is is_cache
+    assert bool(Database(None, DATABASE_ENGINES[0], "shop", "cache", {}, in_plan=named).exemption()) is is_cache
 
 
 @pytest.mark.parametrize(
