@@ -16,12 +16,11 @@ from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.databases.engine import Login, Server
 from pytest_k8sha.databases.operators import await_primary
-from pytest_k8sha.databases.pod_database import PodDatabase
+from pytest_k8sha.databases.pod_database import PodDatabase, drop_journalled_tables
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.probes.stores import SqlRefused
 from pytest_k8sha.probes.writes import Record
-from pytest_k8sha.suites import undo_handlers
 from pytest_k8sha.suites.availability import database_replication
 from pytest_k8sha.systems.mysql import SYSTEM
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
@@ -104,7 +103,7 @@ def test_no_schema_is_left(setup: Mutant, trials: Trials) -> None:
         assert session.read("k8sha_left") == 2 * [Record(7, b"\x00'\n")]  # a duplicate is stored
     assert query(found, primary, schemas) == ["k8sha_left"]
     step = found.drop_tables_undo(["k8sha_left"])
-    undo_handlers.WAYS[step["of"]](trials.cluster, step)
+    drop_journalled_tables(trials.cluster, step)
     assert query(found, primary, schemas) == []
 
 
@@ -221,7 +220,7 @@ JOBS = {
 
 @pytest.fixture(scope="module")
 def plans(trials: Trials, server_images: dict[str, str]) -> dict[str, ApplicationPlan]:
-    plans = {}
+    plans: dict[str, ApplicationPlan] = {}
     for setup, product in ((REPLICAS, "mysql"), (GALERA, "mariadb")):
         query(database(trials, setup), "orders-0", *SHOP)
         [cronjob] = manifests.load([SYSTEM.fixtures / "backup.yaml"], {"mysql": server_images[product]})
