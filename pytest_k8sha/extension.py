@@ -22,6 +22,11 @@ if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does t
     from pytest_k8sha.cluster_comparison.drift import DriftRule as DriftRule
     from pytest_k8sha.cluster_comparison.engines import FederationEngine as FederationEngine
     from pytest_k8sha.cluster_verbs.custom_readiness import ReadinessRule as ReadinessRule
+    from pytest_k8sha.databases.engine import Engine as Engine
+    from pytest_k8sha.databases.engine import Replication as Replication
+    from pytest_k8sha.databases.engine import Server as Server
+    from pytest_k8sha.databases.engine import Session as Session
+    from pytest_k8sha.databases.engine import Status as Status
     from pytest_k8sha.databases.operators import Connection as Connection
     from pytest_k8sha.databases.operators import Database as Database
     from pytest_k8sha.databases.operators import DatabaseOperator as DatabaseOperator
@@ -37,6 +42,7 @@ if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does t
     from pytest_k8sha.lint.custom_resources import PassiveResources as PassiveResources
     from pytest_k8sha.lint.skipped import ReleaseKind as ReleaseKind
     from pytest_k8sha.probes.measurement import Measurement as Measurement
+    from pytest_k8sha.probes.stores import SqlRefused as SqlRefused
     from pytest_k8sha.probes.writes import Outcome as Outcome
     from pytest_k8sha.probes.writes import Record as Record
     from pytest_k8sha.providers.base import Provider as Provider
@@ -68,6 +74,7 @@ _EXPORTS = {
     "DeploymentTool": "kube.changes:DeploymentTool",
     "DriftRule": "cluster_comparison.drift:DriftRule",
     "DumpRestore": "backup.databases.dump_restore:DumpRestore",
+    "Engine": "databases.engine:Engine",
     "FederationEngine": "cluster_comparison.engines:FederationEngine",
     "Inconclusive": "errors:Inconclusive",
     "IngressController": "workloads.ingresses:IngressController",
@@ -86,8 +93,13 @@ _EXPORTS = {
     "ReadinessRule": "cluster_verbs.custom_readiness:ReadinessRule",
     "Record": "probes.writes:Record",
     "ReleaseKind": "lint.skipped:ReleaseKind",
+    "Replication": "databases.engine:Replication",
     "RouteAPI": "workloads.route_apis:RouteAPI",
+    "Server": "databases.engine:Server",
+    "Session": "databases.engine:Session",
     "SidecarInjector": "workloads.injectors:SidecarInjector",
+    "SqlRefused": "probes.stores:SqlRefused",
+    "Status": "databases.engine:Status",
     "TenancyModel": "tenancy.tenant:TenancyModel",
     "UndoHandler": "fleet.undo:UndoHandler",
     "WorkloadKind": "workloads.custom_kinds:WorkloadKind",

@@ -2,7 +2,7 @@ system: MySQL, MariaDB and Percona Server
 source: https://dev.mysql.com/doc/
 versions: []
 groups: []
-page: databases.md
+page: stateful.md
 read: the role, replication state and tables of each server, with `mysql` or `mariadb` in its pod
 assumed:
   read_only:
