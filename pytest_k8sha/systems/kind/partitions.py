@@ -6,11 +6,11 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.providers.base import Address
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.providers.base import Address
     from pytest_k8sha.systems.kind.engine import Engine
 
 CHAIN = "K8SHA-PARTITION"
@@ -55,6 +55,12 @@ done
 wait
 """
 
+_KUBELET_SERVER = """
+server=$(sed -n 's|^ *server: https://||p' /etc/kubernetes/kubelet.conf)
+getent ahosts "${server%:*}" | awk -v port="${server##*:}" '$2 == "STREAM" { print $1, port }'
+"""
+"""Prints each address, with the port, at which the node's kubelet may reach the API server."""
+
 
 class Partitions:
     """Implements `pytest_k8sha.providers.base.SupportsPartitions`."""
@@ -63,9 +69,19 @@ class Partitions:
         self._engine = engine
 
     def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
+        if not pod:
+            addresses = [*addresses, *self._kubelet_addresses(node, addresses)]
         for version, tool in ((4, "iptables-restore"), (6, "ip6tables-restore")):
             if family := [address for address in addresses if ip_address(address.ip).version == version]:
                 self._run(node, pod, f"$enter {tool} -w --noflush", stdin=rules(family).encode())
+
+    def _kubelet_addresses(self, node: str, blocked: Sequence[Address]) -> list[Address]:
+        """Returns the other addresses of the API server, if its port is blocked. The kubelet connects by host name: to
+        an IPv6 address or a load balancer that the Service ``kubernetes`` does not list."""
+        ports = {address.port for address in blocked if address.only_port}
+        lines = [line.split() for line in self._run(node, "", _KUBELET_SERVER).splitlines()]
+        found = [Address(ip, int(port), only_port=True) for ip, port in lines]
+        return [address for address in found if address.port in ports and address not in blocked]
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
         words = [word for address in addresses for word in (address.ip, str(address.port))]
