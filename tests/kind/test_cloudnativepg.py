@@ -67,7 +67,7 @@ def cluster(three_nodes: Cluster) -> Iterator[Cluster]:
     """The cluster with the operator."""
     definitions = [*manifests.load([third_party.data("crds/cloudnative-pg.yaml")], {}), *map(definition, UNUSED_KINDS)]
     image = database_trials.image("cloudnativepg")
-    three_nodes.provider.ensure_image(three_nodes.state, image)
+    three_nodes.load_image(image)
     objects = [*definitions, *manifests.load([SYSTEM.fixtures / "operator.yaml"], {"operator": image})]
     try:
         three_nodes.apply(objects)
@@ -98,7 +98,7 @@ def await_healthy(cluster: Cluster, namespace: str) -> None:
 @contextmanager
 def deployed(cluster: Cluster, setups: list[Mutant], **images: str) -> Iterator[None]:
     for image in images.values():
-        cluster.provider.ensure_image(cluster.state, image)
+        cluster.load_image(image)
     try:
         for setup in setups:
             database_trials.deploy(cluster, SYSTEM.fixtures, setup, images)
@@ -207,9 +207,8 @@ class TestBackups:
         self.schedule_backups(cluster, "archived")
         assert "its last successful backup is from" in reports({"passed"})
 
-    def test_a_wrong_key_fails_archiving_and_backups(self, cluster: Cluster) -> None:
-        """The operator reports this Cluster as healthy."""
-        self.schedule_backups(cluster, "refused")
-        text = self.await_codes(cluster, "refused", {"wal-archiving-fails", "last-backup-failed"})
-        figure(text)
+    def test_a_wrong_key_fails_archiving(self, cluster: Cluster) -> None:
+        """The operator reports this Cluster as healthy. It gets no Backup, which would take ten minutes to fail, and
+        would block the Backups of other Clusters for that long."""
+        text = self.await_codes(cluster, "refused", {"wal-archiving-fails", "no-scheduled-backup"})
         assert "WAL archiving fails (ContinuousArchiving is False)" in text
