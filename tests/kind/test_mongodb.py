@@ -305,7 +305,10 @@ class TestDumpsAndDrills:
         completed, _ = kind_drills.run(database.cluster, images, DRILL + step, tmp_path)
         assert (completed.code, "2 of 2 tests passed" in completed.stderr) == (0, True)
         [record] = tmp_path.glob("work/k8sha-out/drills/*/record.jsonl")
-        assert re.search(r"MongoDB mongodb-shop/checkout.*was partitioned from its replicas", record.read_text())
+        lines = map(json.loads, record.read_text().splitlines())
+        finding = [line["data"] for line in lines if line["kind"] == "result"][-1]["findings"][0]
+        assert finding["subject"] == "MongoDB mongodb-shop/checkout"
+        assert "was partitioned from its replicas" in finding["seen"]
 
     def test_a_drill_ledger_follows_the_failover(self, database: PodDatabase, images: Images, tmp_path: Path) -> None:
         (tmp_path / "restore.yaml").write_text(PLAN)
