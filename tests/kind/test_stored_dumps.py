@@ -109,7 +109,8 @@ class Shop:
 
     def shell(self, script: str, pod: str = MEMBER) -> Executed:
         script = f"export PGUSER=postgres PGPASSWORD=$POSTGRES_PASSWORD; {script}"
-        return execute(self.trials.cluster.client, pod, self.trials.namespace, ["sh", "-ec", script], timeout=120)
+        client, container = self.trials.cluster.client, "postgres" if pod == MEMBER else "server"
+        return execute(client, pod, self.trials.namespace, ["sh", "-ec", script], container=container, timeout=120)
 
     def output(self, command: str) -> bytes:
         done = self.shell(f"{command} | base64")
