@@ -52,7 +52,7 @@ class Table:
     """The HASH of each sampled row, and a time since which the table has had a row with that hash. A later dump must
     have it. A product that knows only when a row was inserted samples the hashes of the keys."""
     columns: str = ""
-    """The names and types of the columns, if changing them changes the hashes of rows that nobody wrote."""
+    """The names and types of the columns, if changing them changes the hashes of unmodified rows."""
     written: float | None = None
     """No row has been inserted or updated after this time. A later dump must be equal, or have more rows."""
 

@@ -20,11 +20,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.resources import Object
 
 
-def candidates(cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase]) -> list[DumpRestore]:
+def candidates(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> list[DumpRestore]:
     """Returns the databases of the plan's namespace that the dump may come from, and that support a trial restore."""
     return [
         database
-        for database in operators.discover(cluster, [plan.namespace], named)
+        for database in operators.discover(cluster, [plan.namespace], declared)
         if isinstance(database, DumpRestore)
         and plan.system in {"", database.name, _full_name(database)}
         and database.is_dump_source()

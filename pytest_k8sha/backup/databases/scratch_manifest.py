@@ -70,8 +70,8 @@ def pod(
         "dnsConfig": {"nameservers": ["127.0.0.1"]},
     }
     for key in ("imagePullSecrets", "tolerations"):
-        own = source.get(key) or []
-        spec[key] = [*own, *(entry for entry in (job or {}).get(key) or [] if entry not in own)]
+        entries = source.get(key) or []
+        spec[key] = [*entries, *(entry for entry in (job or {}).get(key) or [] if entry not in entries)]
     if node:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
         required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}

@@ -72,7 +72,7 @@ def check_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> N
 
 
 def restore(
-    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], named: Sequence[NamedDatabase] = ()
+    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], declared: Sequence[NamedDatabase] = ()
 ) -> None:
     """Tests every application of the plan that names a claim. Raises `NotEvaluated` if none does."""
     dump_plans = [plan for plan in plans if plan.claim]
@@ -82,14 +82,14 @@ def restore(
             remedy="name both in `applications` of the restore plan",
         )
     with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-        for plan_judge in pool.map(partial(_test_dump, cluster, named, judge), dump_plans):
+        for plan_judge in pool.map(partial(_test_dump, cluster, declared, judge), dump_plans):
             judge.findings += plan_judge.findings
 
 
-def _test_dump(cluster: Cluster, named: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan) -> Judge:
+def _test_dump(cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan) -> Judge:
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
-    for step in (_check_existing_dump, partial(_check_new_dump, named=named)):
+    for step in (_check_existing_dump, partial(_check_new_dump, declared=declared)):
         try:
             step(judge, cluster, plan)
         except K8shaError as error:
@@ -101,18 +101,18 @@ def _check_existing_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan) 
     check_newest_dump(judge, plan, _kept(cluster, plan))
 
 
-def _check_new_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase]) -> None:
-    if reason := _skip_reason(cluster, plan, named):
+def _check_new_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> None:
+    if reason := _skip_reason(cluster, plan, declared):
         judge.skip(f"dump of {plan}", f"no trial restore was run: {reason}")
     else:
-        report(judge, plan, attempt(cluster, plan, named))
+        report(judge, plan, attempt(cluster, plan, declared))
 
 
-def _skip_reason(cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase]) -> str:
+def _skip_reason(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> str:
     """Returns why the trial restore is skipped, or an empty string if it is not."""
     if not plan.claim_only:
         return "the plan does not say that its job writes to this claim and nowhere else (claim_only: true)"
-    if plan.system or dump_source.candidates(cluster, plan, named):
+    if plan.system or dump_source.candidates(cluster, plan, declared):
         return ""
     return f"its namespace has no {operators.engines()} to restore it in"
 
@@ -161,11 +161,11 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
         judge.skip(subject, description)
 
 
-def attempt(cluster: Cluster, plan: ApplicationPlan, named: Sequence[NamedDatabase] = ()) -> Trial:
+def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase] = ()) -> Trial:
     """Creates and restores one dump. Raises `K8shaError` if that is not possible, which proves nothing about the
     dump."""
     cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-    database = dump_source.choose(dump_source.candidates(cluster, plan, named), plan, cronjob)
+    database = dump_source.choose(dump_source.candidates(cluster, plan, declared), plan, cronjob)
     primary = operators.primary_of(database)
     pod = next(member_pod for member_pod in database.pods() if member_pod["metadata"]["name"] == primary)
     before = database.digests(primary, plan)

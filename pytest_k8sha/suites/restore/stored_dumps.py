@@ -59,7 +59,7 @@ def check_stored_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judg
 
 
 def restore(
-    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], rto: float, named: Sequence[NamedDatabase] = ()
+    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], rto: float, declared: Sequence[NamedDatabase] = ()
 ) -> None:
     """Tests every application that names a claim or a bucket. Raises `NotEvaluated` if none does."""
     if not any(plan.claim or plan.bucket for plan in plans):
@@ -69,7 +69,7 @@ def restore(
         )
     trials = [_Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto) for plan in plans]
     with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-        list(pool.map(lambda trial: trial.run(named), trials))
+        list(pool.map(lambda trial: trial.run(declared), trials))
     for trial in trials:
         judge.findings += trial.judge.findings
         judge.measures += trial.judge.measures
@@ -98,9 +98,9 @@ class _Trial:
     def subject(self) -> str:
         return f"stored dump of {self.plan}"
 
-    def run(self, named: Sequence[NamedDatabase]) -> None:
+    def run(self, declared: Sequence[NamedDatabase]) -> None:
         try:
-            self._run(named)
+            self._run(declared)
         except NotEvaluated as error:
             self.judge.skip(self.subject, str(error))
         except BadDump as error:
@@ -123,12 +123,12 @@ class _Trial:
             "verdict": str(self.judge.conclude()[0]),
         }
 
-    def _run(self, named: Sequence[NamedDatabase]) -> None:
+    def _run(self, declared: Sequence[NamedDatabase]) -> None:
         cluster, plan = self.cluster, self.plan
         if not (plan.claim or plan.bucket):
             raise NotEvaluated("the restore plan names neither its `claim` nor its `bucket`")
         cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-        database = self._database(cronjob, named)
+        database = self._database(cronjob, declared)
         primary = operators.await_primary(database)
         member = cluster.resource("v1", "Pod").get(primary, plan.namespace)
         self._started = _clock.now()
@@ -155,8 +155,8 @@ class _Trial:
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 
-    def _database(self, cronjob: Object, named: Sequence[NamedDatabase]) -> StoredDumpRestore:
-        databases = dump_source.candidates(self.cluster, self.plan, named)
+    def _database(self, cronjob: Object, declared: Sequence[NamedDatabase]) -> StoredDumpRestore:
+        databases = dump_source.candidates(self.cluster, self.plan, declared)
         if not databases and not self.plan.system:
             raise NotEvaluated(f"its namespace has no {operators.engines()} to compare it with")
         database = dump_source.choose(databases, self.plan, cronjob)
@@ -168,9 +168,11 @@ class _Trial:
         """Returns the number of harmless errors."""
         self._fetch(pod, cronjob)
         self._finish("copy")
-        taken = pod.inspect().get("taken", "")
-        if taken.isdecimal() and float(taken) < (self.began or self.written):  # the job may have copied an old file
-            self.began = float(taken)
+        timestamp = pod.inspect().get("taken", "")
+        if timestamp.isdecimal() and float(timestamp) < (
+            self.began or self.written
+        ):  # the job may have copied an old file
+            self.began = float(timestamp)
         self._finish("unpack")
         pod.start()
         self._finish("start")
@@ -191,8 +193,8 @@ class _Trial:
         dumps = dump_stores.dumps(files, plan, pod.scripts.directory)
         dump = dump_stores.newest([d for d in dumps if not job_runs.is_unfinished(d.written + offset, runs)])
         if dump is None:
-            place = f"the bucket {plan.bucket}" if bucket else f"the claim {plan.claim}"
-            problem = f"{place} has no dump that matches {plan.prefix}{plan.file}"
+            store = f"the bucket {plan.bucket}" if bucket else f"the claim {plan.claim}"
+            problem = f"{store} has no dump that matches {plan.prefix}{plan.file}"
             if dumps or not any(run.end for run in runs):
                 raise Inconclusive(f"{problem} from a finished run of CronJob {plan}")
             raise BadDump(problem, "dump-missing")

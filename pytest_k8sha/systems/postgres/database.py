@@ -105,8 +105,8 @@ class PostgresDatabase(RestorableDatabase):
         self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
     ) -> dict[str, Table]:
         login = Login("postgres", port=ENGINE.port) if scratch else server.login
-        host, place = HOME if scratch else "", (self.cluster.client, server.pod, server.namespace)
-        psql = partial(Psql, *place, container=server.container, host=host, timeout=plan.takes, login=login)
+        host, target = HOME if scratch else "", (self.cluster.client, server.pod, server.namespace)
+        psql = partial(Psql, *target, container=server.container, host=host, timeout=plan.takes, login=login)
         return read_server(lambda database: psql(database=database), plan, like)
 
     # The rerun of a job compares one database, by default ``postgres``.

@@ -75,8 +75,8 @@ def read_server(
 def read(sql: Sql, like: Mapping[str, Table] | None = None, prefix: str = "") -> dict[str, Table]:
     """Returns the digest of each table by ``prefix`` and its quoted name, sampled as in ``like``. Raises the errors of
     ``sql``."""
-    transactions, found = Transactions.read(sql), []
-    for name, size, oid, named, defined, columns in sql(TABLES):
+    transactions, undated = Transactions.read(sql), []
+    for name, size, oid, name_xid, column_xids, columns in sql(TABLES):
         before = (like or {}).get(f"{prefix}{name}")
         width = before.width if before else _width(int(size))
         try:
@@ -87,18 +87,20 @@ def read(sql: Sql, like: Mapping[str, Table] | None = None, prefix: str = "") ->
             raise
         transactions.add_file(sql, int(oid), int(newest))
         table = Table(int(rows), str(digest), str(writers), tuple(str(sample).split()), width, columns=str(columns))
-        found.append((f"{prefix}{name}", (table, str(named), str(defined).split(), int(newest))))
-    return {name: _dated(sql, transactions, *facts) for name, facts in found}
+        undated.append((f"{prefix}{name}", (table, str(name_xid), str(column_xids).split(), int(newest))))
+    return {name: _dated(sql, transactions, *facts) for name, facts in undated}
 
 
-def _dated(sql: Sql, transactions: Transactions, table: Table, named: str, defined: list[str], newest: int) -> Table:
+def _dated(
+    sql: Sql, transactions: Transactions, table: Table, name_xid: str, column_xids: list[str], newest: int
+) -> Table:
     """Adds the times. A row counts as new when its table is renamed or its columns change."""
     rows = [row.split(":") for row in table.sample]
-    times = transactions.commit_times(sql, {named, *defined, *(xid for _, xid in rows)})
-    altered = max(times[xid] for xid in (named, *defined))
+    times = transactions.commit_times(sql, {name_xid, *column_xids, *(xid for _, xid in rows)})
+    altered = max(times[xid] for xid in (name_xid, *column_xids))
     return replace(
         table,
-        created=times[named],
+        created=times[name_xid],
         written=max(altered, transactions.committed_by(newest)) if transactions.next_id < WRAPAROUND else None,
         row_times=tuple((row, max(altered, times[xid])) for row, xid in rows),
     )

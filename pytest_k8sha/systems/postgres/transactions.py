@@ -50,17 +50,19 @@ class Transactions:
     def read(cls, sql: Sql) -> Transactions:
         """Uses what the session's user may read. Without a superuser, that is little."""
         [(next_id, now, timestamps)] = sql(_STATE)
-        known = cls(int(next_id), float(now), timestamps == "on")
+        transactions = cls(int(next_id), float(now), timestamps == "on")
         with suppress(SqlRefused):
             for xid, time in sql(_CHECKPOINT):
-                known.flushed = known.with_epoch(xid)
-                known.ended.append((known.flushed, float(time) + 1))
+                transactions.flushed = transactions.with_epoch(xid)
+                transactions.ended.append((transactions.flushed, float(time) + 1))
         with suppress(SqlRefused):
-            known.ended += [(known.with_epoch(xid), float(time) + LONGEST_TRANSACTION) for xid, time in sql(_ANALYZED)]
+            transactions.ended += [
+                (transactions.with_epoch(xid), float(time) + LONGEST_TRANSACTION) for xid, time in sql(_ANALYZED)
+            ]
         for catalog in ("pg_type", "pg_depend"):
             [(oid, newest)] = sql(f"SELECT '{catalog}'::regclass::oid, max(xmin::text::bigint) FROM {catalog}")  # noqa: S608
-            known.add_file(sql, int(oid), int(newest))
-        return known
+            transactions.add_file(sql, int(oid), int(newest))
+        return transactions
 
     def with_epoch(self, xid: str | int) -> int:
         """Returns the nearest full ID that ends in these 32 bits."""
