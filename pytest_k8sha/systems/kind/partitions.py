@@ -80,8 +80,8 @@ class Partitions:
         an IPv6 address or a load balancer that the Service ``kubernetes`` does not list."""
         ports = {address.port for address in blocked if address.only_port}
         lines = [line.split() for line in self._run(node, "", _KUBELET_SERVER).splitlines()]
-        found = [Address(ip, int(port), only_port=True) for ip, port in lines]
-        return [address for address in found if address.port in ports and address not in blocked]
+        resolved = [Address(ip, int(port), only_port=True) for ip, port in lines]
+        return [address for address in resolved if address.port in ports and address not in blocked]
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
         words = [word for address in addresses for word in (address.ip, str(address.port))]
