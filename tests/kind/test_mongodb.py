@@ -176,7 +176,7 @@ class TestClients:
             figure(f"MongoDB: the first response through {client} took {_clock.now() - started:.1f} s")
             replication = primary.replication()
             assert (replication.synchronous, replication.failover, replication.detection) == (False, False, 5)
-            assert replication.setting.startswith("the implicit default write concern is w: 1")
+            assert replication.setting.startswith("the implicit defaultWriteConcern is w: 1")
             primary.create("k8sha_test")
             assert int(primary.write("k8sha_test", 7, payload)) >= 1
             eventually(lambda: hidden.read("k8sha_test"), what="the write is replicated", timeout=60)

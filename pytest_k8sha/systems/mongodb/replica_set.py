@@ -54,10 +54,10 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
     can_fail_over = has_candidate and len(peers) >= majority
 
     if concern := (defaults or {}).get("defaultWriteConcern"):
-        w, source = concern.get("w", 1), "the default write concern"
+        w, source = concern.get("w", 1), "defaultWriteConcern"
     elif hello["maxWireVersion"] >= IMPLICIT_MAJORITY_SINCE:
         w = 1 if arbiters and len(voters) - arbiters <= majority else "majority"
-        source = "the implicit default write concern" + (" of direct writes to a shard" if defaults is None else "")
+        source = "the implicit defaultWriteConcern" + (" of direct writes to a shard" if defaults is None else "")
     else:
         w, source = settings.get("getLastErrorDefaults", {}).get("w", 1), "settings.getLastErrorDefaults"
     synchronous = len(members) > 1 and (isinstance(w, str) or w > 1)
