@@ -117,7 +117,9 @@ def test_the_lock_of_the_newest_backup(
     import boto3
 
     if request.node.callspec.params["s3"] == "moto" and says == "dump is not locked":
-        verdict, says = Verdict.INCONCLUSIVE if default else verdict, "does not support get_object_retention"
+        if default:
+            pytest.skip("moto cannot set a default retention on a bucket that has objects")
+        says = "get_object_retention failed"  # moto lacks it, which must not read as "no lock"
     name, upload = nonce("locks"), {"Key": "dump", "Body": b"x" * 2000, "ChecksumAlgorithm": "CRC32"}
     with closing(boto3.client("s3", endpoint_url=s3, region_name=REGION, **KEYS)) as client:
         place = {"LocationConstraint": REGION}
