@@ -276,9 +276,9 @@ class ConcurrentWrites:
         acknowledged writes during a partition between them."""
         writes = [write for write in self.taken() if partition.lo < write.invoked and write.settled < partition.hi]
         isolated = [write for write in writes if write.member == self.leader]
-        others = [write for write in writes if write.member != self.leader]
-        if isolated and others and others[0].settled < isolated[-1].invoked:
-            return Overlap.between(others[0], isolated[-1])
+        remaining = [write for write in writes if write.member != self.leader]
+        if isolated and remaining and remaining[0].settled < isolated[-1].invoked:
+            return Overlap.between(remaining[0], isolated[-1])
         return None
 
 

@@ -58,10 +58,10 @@ def describe() -> list[str]:
 def discover(
     cluster: Cluster,
     namespaces: Collection[str],
-    named: Iterable[NamedDatabase] = (),
-    known: Collection[tuple[str, str]] = (),
+    entries: Iterable[NamedDatabase] = (),
+    excluded: Collection[tuple[str, str]] = (),
 ) -> list[PodDatabase]:
-    """Returns the named databases, and those of all other pods except ``known`` (namespace and name).
+    """Returns the named databases, and those of all other pods except ``excluded`` (namespace and name).
 
     Without ``namespaces``, all but the system namespaces are searched. A server that does not respond still counts, so
     that the checks report it.
@@ -69,13 +69,13 @@ def discover(
     resource, engines = cluster.resource("v1", "Pod"), {engine.name: engine for engine in DATABASE_ENGINES}
     listed = [pod for name in sorted(namespaces) for pod in resource.list(name)] if namespaces else resource.list()
     pods = [pod for pod in listed if _may_be_member(pod)]
-    databases, taken = [], set(known)
-    for entry in named:
+    databases, assigned = [], set(excluded)
+    for entry in entries:
         if not namespaces or entry.namespace in namespaces:
             selected = [pod for pod in pods if _is_selected(pod, entry)]
-            taken |= set(map(_key, selected))
+            assigned |= set(map(_key, selected))
             databases += _named_databases(cluster, engines[entry.engine], entry, selected)
-    pods = [pod for pod in pods if _key(pod) not in taken and is_judged(_key(pod)[0], namespaces)]
+    pods = [pod for pod in pods if _key(pod) not in assigned and is_judged(_key(pod)[0], namespaces)]
     for engine in engines.values():
         servers = _examine(cluster, engine, pods, None)
         for namespace in sorted({_key(server.pod)[0] for server in servers}):
@@ -110,16 +110,16 @@ def _named_databases(cluster: Cluster, engine: Engine, entry: NamedDatabase, pod
 
 def _examine(cluster: Cluster, engine: Engine, pods: Sequence[Object], entry: NamedDatabase | None) -> list[_Found]:
     def examine(pod: Object) -> _Found | None:
-        found = []
+        candidates = []
         for container in _candidates(engine, pod, entry):
             server = Server(cluster, *_key(pod), container["name"], _login(entry))
             processes = _processes(server)
             is_server = processes & engine.programs if processes else _has_server_image(engine, container)
             if is_server or (entry and entry.container):
-                found.append(_Found(pod, server.container, processes, _status(engine, server)))
-                if found[-1].status and found[-1].status.holds_data:
-                    return found[-1]
-        return min(found, key=lambda server: server.status is not None, default=None)
+                candidates.append(_Found(pod, server.container, processes, _status(engine, server)))
+                if candidates[-1].status and candidates[-1].status.holds_data:
+                    return candidates[-1]
+        return min(candidates, key=lambda server: server.status is not None, default=None)
 
     with ThreadPoolExecutor(MAX_PARALLEL) as pool:
         return [server for server in pool.map(examine, pods) if server]
@@ -138,10 +138,10 @@ def _candidates(engine: Engine, pod: Object, entry: NamedDatabase | None) -> lis
 
 def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool:
     """Variable names count only for a pod with a claim, since every client of a database has them too."""
-    words = [container["name"], container.get("image", ""), *container.get("command", []), *container.get("args", [])]
-    words += [variable["name"] for variable in container.get("env") or [] if has_claim]
+    texts = [container["name"], container.get("image", ""), *container.get("command", []), *container.get("args", [])]
+    texts += [variable["name"] for variable in container.get("env") or [] if has_claim]
     ports = [port["containerPort"] for port in container.get("ports") or []]
-    return engine.port in ports or bool(re.search(engine.keywords, " ".join(words), re.IGNORECASE))
+    return engine.port in ports or bool(re.search(engine.keywords, " ".join(texts), re.IGNORECASE))
 
 
 def _has_server_image(engine: Engine, container: Object) -> bool:
@@ -219,8 +219,10 @@ def _groups(servers: list[_Found], *, together: bool) -> list[list[_Found]]:
             keys.add(("controller", "" if together else group_of(server.pod)))
         joined = [group for group in groups if group[0] & keys]
         groups = [group for group in groups if not group[0] & keys]
-        groups.append((keys.union(*(k for k, _ in joined)), [*(s for _, found in joined for s in found), server]))
-    return [found for _, found in groups]
+        groups.append(
+            (keys.union(*(k for k, _ in joined)), [*(s for _, candidates in joined for s in candidates), server])
+        )
+    return [candidates for _, candidates in groups]
 
 
 def _name(servers: list[_Found]) -> str:

@@ -6,14 +6,13 @@ Discovery, test tables, replication checks and fault trials are built on this, a
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha._registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.databases.pod_database import PodDatabase
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.probes.writes import Record
 
@@ -156,8 +155,8 @@ class Engine:
     managers: str = ""
     """A regular expression for the programs and commands that promote a replica. If the server has no failover of its
     own, and nothing in its namespace matches, the database has none."""
-    database_class: type[PodDatabase] | None = None
-    """A subclass that adds to `PodDatabase`, for example the restore of dumps."""
+    database_class: type[Any] | None = None
+    """A subclass of `pytest_k8sha.databases.pod_database.PodDatabase`, for example one that restores dumps."""
     clients_can_wait: bool = False
     """Whether ``database_class`` implements `PodDatabase.wait_for_replicas`."""
 

@@ -89,10 +89,10 @@ class Case:
     @property
     def remedies(self) -> FailoverRemedies:
         matching = (remedies for remedies in FAILOVER_REMEDIES if str(self).startswith(f"{remedies.engine} "))
-        general, own = next(matching, FailoverRemedies("")), self.replication
-        if own is None:
+        general, replication = next(matching, FailoverRemedies("")), self.replication
+        if replication is None:
             return general
-        outage, data_loss = own.outage_remedy or general.outage, own.loss_remedy or general.data_loss
+        outage, data_loss = replication.outage_remedy or general.outage, replication.loss_remedy or general.data_loss
         return FailoverRemedies(general.engine, outage, data_loss)
 
     def order(self, demand: TrialThreshold) -> ExperimentSpec:

@@ -74,10 +74,10 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
             code="writes-not-resumed",
         )
         return f"more than {threshold.within:g}"
-    seen = f"{case.what}, and {case.resumed.member} accepted writes"
+    observation = f"{case.what}, and {case.resumed.member} accepted writes"
     if case.action in faults.PARTITIONS and case.resumed.member == case.writing.leader and case.effective:
-        seen += f"; no other member took over in {case.effective.hi - inject.hi:.0f} s"
-    judge.ok(subject, seen)
+        observation += f"; no other member took over in {case.effective.hi - inject.hi:.0f} s"
+    judge.ok(subject, observation)
     outage = case.writing.halt(inject.lo)
     if outage is None:
         return UNKNOWN
@@ -95,12 +95,12 @@ def _judge_split_brain(judge: Judge, case: Case) -> str:
     if writes.multi_primary:
         separated = case.effective if case.action in faults.PARTITIONS - {faults.FROM_API} else None
         overlap = writes.overlap_of_sides(separated) if separated else None
-        seen = f"{len(writes.taken())} writes were acknowledged, by one group of primaries at a time"
+        observation = f"{len(writes.taken())} writes were acknowledged, by one group of primaries at a time"
     else:
         overlap = writes.overlap()
-        seen = f"{len(writes.taken())} writes were acknowledged, by one member at a time"
+        observation = f"{len(writes.taken())} writes were acknowledged, by one member at a time"
     if overlap:
-        seen = (
+        observation = (
             f"{overlap.old} acknowledged a write {overlap.duration.lo:.1f} s after {overlap.new} had taken over"
             f"{_setting(case)}"
         )
@@ -108,7 +108,7 @@ def _judge_split_brain(judge: Judge, case: Case) -> str:
     judge.that(
         overlap is None,
         f"{subject}: one leader",
-        seen=seen,
+        seen=observation,
         rule="only one member accepts writes at a time",
         remedy=case.remedies.data_loss,
         name=subject,
@@ -128,23 +128,23 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
     count = sum(len(loss.lost) for loss in losses.values())
     rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
     altered = any(loss.altered for loss in losses.values())
-    seen = "; ".join(f"{member}: {loss}" for member, loss in losses.items())
+    observation = "; ".join(f"{member}: {loss}" for member, loss in losses.items())
     verdict = Verdict.FAILED if altered or count else Verdict.PASSED
     if count:
         mode, setting = (case.replication.mode, f" ({case.replication.setting})") if case.replication else ("it", "")
         writes = f"{count} acknowledged write{'' if count == 1 else 's'}"
-        seen = f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {seen}"
+        observation = f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {observation}"
         if rpo and not altered:
             window = _lost_window(losses, inject)
-            verdict, seen = thresholds.verdict(window, rpo), f"{seen}; the lost writes span {window} s"
+            verdict, observation = thresholds.verdict(window, rpo), f"{observation}; the lost writes span {window} s"
     judge.measure(f"{name}: writes lost", count, "writes")
     if verdict is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, f"{seen}: the measurement is too coarse to tell")
+        judge.unsure(subject, f"{observation}: the measurement is too coarse to tell")
     else:
         judge.that(
             verdict is Verdict.PASSED,
             subject,
-            seen=seen,
+            seen=observation,
             rule="every acknowledged write is still present and unchanged",
             remedy=case.remedies.data_loss,
             name=name,

@@ -63,10 +63,10 @@ def experiments(
     selection = {"namespaces": [namespace], "names": peers} if peers else None
     other = OtherSide.model_validate({"pods": selection, "apiServer": fault != FROM_REPLICAS})
     spec = pod_fault_spec(name, "partition", [namespace], [primary], other_side=other, **durations)
-    found: list[tuple[ExperimentSpec, ChaosEngine]] = [(spec, PartitionEngine(cluster))]
+    steps: list[tuple[ExperimentSpec, ChaosEngine]] = [(spec, PartitionEngine(cluster))]
     if fault == WITH_NODE:
         if CONTROL_PLANE in labels_of(cluster.resource("v1", "Node").get(node)):
             raise NotEvaluated(f"its primary runs on the control plane node {node}")
         provider_partitions(cluster)
-        found.append((node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)))
-    return found
+        steps.append((node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)))
+    return steps

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import _clock
 from pytest_k8sha._wait import eventually
-from pytest_k8sha.databases import operators
+from pytest_k8sha.databases.database import primary_of
 from pytest_k8sha.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.errors import EnvironmentFailure, Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.fleet import undo
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from contextlib import AbstractContextManager
 
+    from pytest_k8sha.databases.database import Connection
     from pytest_k8sha.databases.engine import Engine, Replication, Session, Status
-    from pytest_k8sha.databases.operators import Connection
     from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.probes.writes import Record
@@ -132,7 +132,7 @@ class PodDatabase:
 
     def replication(self) -> Replication:
         """Returns how the primary replicates. ``failover`` is None if something may promote a replica."""
-        with closing(self.session(operators.primary_of(self))) as session:
+        with closing(self.session(primary_of(self))) as session:
             replication = session.replication()
         if self.failover is not None:
             return replace(replication, failover=self.failover)
@@ -141,7 +141,7 @@ class PodDatabase:
         return replication
 
     def is_synchronous(self) -> bool:
-        with closing(self.session(operators.primary_of(self))) as session:
+        with closing(self.session(primary_of(self))) as session:
             return session.replication().synchronous
 
     def exemption(self) -> str:
@@ -187,7 +187,7 @@ class PodDatabase:
     @contextmanager
     def _tables(self, names: Sequence[str]) -> Iterator[str]:
         """Creates the tables on the primary, and yields its name."""
-        primary = operators.primary_of(self)
+        primary = primary_of(self)
         entry = undo.begin(self.cluster, f"tables of {self}", way=self.drop_tables_undo(names))
         try:
             with closing(self.session(primary)) as session:

@@ -43,8 +43,8 @@ class DatabaseService:
         allowed = set(primaries if self.role == WRITE else members)
         if self.role == READ and self.selects_role and len(primaries) == 1:
             allowed -= set(primaries)
-        wrong = sorted(set(self.endpoints) - allowed)
-        return f"it leads to {', '.join(wrong)}, and the primary is {', '.join(primaries)}" if wrong else ""
+        unexpected = sorted(set(self.endpoints) - allowed)
+        return f"it leads to {', '.join(unexpected)}, and the primary is {', '.join(primaries)}" if unexpected else ""
 
 
 def services_of(database: PodDatabase) -> list[DatabaseService]:
@@ -62,7 +62,7 @@ def classify(
     by_address = {ip["ip"]: pod["metadata"]["name"] for pod in pods for ip in pod["status"].get("podIPs") or []}
     declared = [p for pod in pods for container in pod["spec"]["containers"] for p in container.get("ports") or []]
     targets = {port, *(p["name"] for p in declared if p["containerPort"] == port and p.get("name"))}
-    found = []
+    matching = []
     for service in services:
         name, selector = service["metadata"]["name"], service["spec"].get("selector") or {}
         if not any(p.get("targetPort", p["port"]) in targets for p in service["spec"].get("ports") or []):
@@ -80,9 +80,9 @@ def classify(
         is_selected = bool(rest) and any(rest.items() <= labels_of(pod).items() for pod in pods)
         if is_selected or endpoints & set(by_address.values()):
             role = next(iter(roles.values()), "") or _role(_SUFFIXES, name.rpartition("-")[2])
-            found.append(DatabaseService(name, role, bool(roles), selector, tuple(sorted(endpoints))))
-    return found
+            matching.append(DatabaseService(name, role, bool(roles), selector, tuple(sorted(endpoints))))
+    return matching
 
 
-def _role(patterns: Mapping[str, str], word: str) -> str:
-    return next((role for role, pattern in patterns.items() if re.fullmatch(pattern, word, re.IGNORECASE)), "")
+def _role(patterns: Mapping[str, str], text: str) -> str:
+    return next((role for role, pattern in patterns.items() if re.fullmatch(pattern, text, re.IGNORECASE)), "")

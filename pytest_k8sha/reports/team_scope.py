@@ -109,8 +109,8 @@ class Scope:
         return _REFERENCE.sub(masked, text)
 
     def names_others(self, text: str) -> bool:
-        """Whether any word of a text is the name of another team or namespace."""
-        return not self.other_names.isdisjoint({*_WORD.findall(text), *references(text)})
+        """Whether any word of a text is the name of another team or namespace. "default" is an ordinary word too."""
+        return not self.other_names.isdisjoint(set(_WORD.findall(text)) - {"default"} | references(text))
 
     def narrow(self, result: Result) -> Result:
         """Returns the result for the selected subjects and those of the cluster itself."""

@@ -85,7 +85,7 @@ class Trials:
             for setup in self.setups
             for entry in setup.plan.get("databases", [])
         ]
-        return database_replication.found(self.cluster, namespaces, named=named)
+        return database_replication.found(self.cluster, namespaces, entries=named)
 
     def findings(self, check: str, namespace: str) -> list[Finding]:
         if check not in self.judges:

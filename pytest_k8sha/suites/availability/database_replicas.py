@@ -156,8 +156,10 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
             judge.unsure(subject, errors[min(unknown)])
         else:
             problem = service.problem(primaries, statuses)
-            seen = problem or f"this {service.role} Service leads to {', '.join(service.endpoints) or 'no replica'}"
-            judge.that(not problem, subject, seen=seen, code="service-wrong-member")
+            observation = (
+                problem or f"this {service.role} Service leads to {', '.join(service.endpoints) or 'no replica'}"
+            )
+            judge.that(not problem, subject, seen=observation, code="service-wrong-member")
 
 
 def _each(judge: Judge, databases: Sequence[Database], evaluate: Callable[[Judge, PodDatabase], None]) -> None:

@@ -30,12 +30,12 @@ def found(
     cluster: Cluster,
     namespaces: Collection[str] = (),
     plugins: Iterable[object] = (),
-    named: Iterable[NamedDatabase] = (),
+    entries: Iterable[NamedDatabase] = (),
 ) -> list[Database]:
-    """Returns the ``named`` databases, and those that discovery and ``plugins`` find. Raises `NotEvaluated` if there is
+    """Returns the databases of the plan's ``entries``, and those that discovery and ``plugins`` find. Raises `NotEvaluated` if there is
     none, with what was searched for."""
     plugins = list(plugins)
-    databases = operators.discover(cluster, namespaces, named, plugins)
+    databases = operators.discover(cluster, namespaces, entries, plugins)
     if not databases:
         where = f"in {', '.join(sorted(namespaces))}" if namespaces else f"on cluster {cluster.name}"
         selectors = [f"{operator.engine}: pods with {operator.selector}" for operator in operators.registered(plugins)]

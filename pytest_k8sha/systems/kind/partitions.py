@@ -24,10 +24,13 @@ _ENTER = f"""
 enter=
 if [ -n "$1" ]; then
   labels='labels."io.cri-containerd.kind"==sandbox,labels."io.kubernetes.pod.uid"=='$1
-  pid=$(for id in $(ctr -n k8s.io containers ls -q "$labels"); do ctr -n k8s.io tasks ps "$id" 2> /dev/null; done |
-    awk '/^[0-9]/ {{ print $1; exit }}')
-  [ -n "$pid" ] || exit {_NO_POD}
-  enter="nsenter --net --target $pid"
+  sandboxes=$(ctr -n k8s.io containers ls -q "$labels") || exit
+  for id in $sandboxes; do
+    spec=$(ctr -n k8s.io containers info --spec "$id") || exit
+    [[ $spec =~ /run/netns/[^\\"]+ ]] || {{ echo "the pod has no network namespace of its own" >&2; exit 1; }}
+    [ ! -e "$BASH_REMATCH" ] || enter="nsenter --net=$BASH_REMATCH"
+  done
+  [ -n "$enter" ] || exit {_NO_POD}
 fi
 shift
 """
@@ -84,8 +87,8 @@ class Partitions:
         return [address for address in resolved if address.port in ports and address not in blocked]
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
-        words = [word for address in addresses for word in (address.ip, str(address.port))]
-        answered = self._run(node, pod, _CONNECT, *words).splitlines()
+        arguments = [argument for address in addresses for argument in (address.ip, str(address.port))]
+        answered = self._run(node, pod, _CONNECT, *arguments).splitlines()
         return [address for address in addresses if f"{address.ip} {address.port}" in answered]
 
     def rejoin(self, node: str, pod: str) -> None:
@@ -97,9 +100,11 @@ class Partitions:
         self._run(node, "", script)
 
     def _run(
-        self, node: str, pod: str, script: str, *words: str, stdin: bytes | None = None, missing_ok: bool = False
+        self, node: str, pod: str, script: str, *arguments: str, stdin: bytes | None = None, missing_ok: bool = False
     ) -> str:
-        done = self._engine.execute(node, "bash", "-c", _ENTER + script, "k8sha", pod, *words, stdin=stdin, check=False)
+        done = self._engine.execute(
+            node, "bash", "-c", _ENTER + script, "k8sha", pod, *arguments, stdin=stdin, check=False
+        )
         if done.code == _NO_POD and not missing_ok:
             raise EnvironmentFailure(f"no pod with the UID {pod} runs on {node}")
         if done.code not in {0, _NO_POD}:
