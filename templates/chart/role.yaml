@@ -66,7 +66,7 @@ rules:
   resources: [clusterpolicies, policies]
   verbs: [get, list, watch]
 - apiGroups: [longhorn.io]
-  resources: [backuptargets, nodes, recurringjobs, settings, volumes]
+  resources: [backups, backuptargets, nodes, recurringjobs, replicas, settings, volumes]
   verbs: [get, list, watch]
 - apiGroups: [metrics.k8s.io]
   resources: [nodes, pods]

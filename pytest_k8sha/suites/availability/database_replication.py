@@ -32,8 +32,8 @@ def found(
     plugins: Iterable[object] = (),
     entries: Iterable[NamedDatabase] = (),
 ) -> list[Database]:
-    """Returns the databases of the plan's ``entries``, and those that discovery and ``plugins`` find. Raises `NotEvaluated` if there is
-    none, with what was searched for."""
+    """Returns the databases of the plan's ``entries``, and those that discovery and ``plugins`` find. Raises
+    `NotEvaluated` if there is none, with what was searched for."""
     plugins = list(plugins)
     databases = operators.discover(cluster, namespaces, entries, plugins)
     if not databases:
