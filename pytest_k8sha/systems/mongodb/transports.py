@@ -124,7 +124,7 @@ class Driver:
             import pymongo  # noqa: F401
         except ImportError:
             problem = f"{server}: its image has neither mongosh nor mongo, and PyMongo is not installed"
-            raise SqlRefused(problem, remedy="pip install 'pytest-k8sha[mongodb]'") from None
+            raise SqlRefused(problem, remedy="pip install pymongo") from None
         self._server, self._timeout, self._login, self._tls = server, timeout, login or {}, tls
         self._stack, self._rejected = ExitStack(), ""
         forward = PortForward(lambda: Forward(server.cluster.client, server.pod, server.namespace, port, 1), patience=0)

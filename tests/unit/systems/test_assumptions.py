@@ -46,7 +46,7 @@ HOSTS = {
 }
 """Addresses of programs, images and webhooks."""
 
-FILES = {"apply.sh"}
+FILES = {"apply.sh", "login.sh"}
 """File names that look like a domain."""
 
 NAMES_ALONE = {"systems/velero/external_effects.py", "checks/rights.py", "lint/manifest_set.py", "lint/skipped.py"}

@@ -116,6 +116,7 @@ def test_longhorn(task: str, last: int | None, created: int, available: bool, ex
     objects = {
         "RecurringJob": [obj("RecurringJob", "daily", task=task, cron="0 2 * * *", groups=["default"])],
         "Volume": [obj("Volume", "data", created, {"state": "attached", "lastBackupAt": ago(last) if last else ""})],
+        "Backup": [],
         "BackupTarget": [obj("BackupTarget", "default", status={"available": available}, backupTargetURL="s3://b@r/")],
     }
     cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind]))
