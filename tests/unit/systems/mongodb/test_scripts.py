@@ -63,7 +63,7 @@ def test_the_port_and_tls_are_those_of_the_server_process(arguments, config, exp
 
 def test_without_a_shell_and_pymongo_the_error_names_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "pymongo", None)
-    with pytest.raises(SqlRefused, match=re.escape("pytest-k8sha[mongodb]")):
+    with pytest.raises(SqlRefused, match="pip install pymongo"):
         transports.Driver(SimpleNamespace(), 1.0, 27017)
 
 
