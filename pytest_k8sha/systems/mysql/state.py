@@ -117,7 +117,7 @@ class State:
         if self.is_galera:
             alone = self["wsrep_cluster_size"] == "1"
             members = self["wsrep_gcomm_uuid"] if alone else sorted(self["wsrep_incoming_addresses"].split(","))
-            return f"{self['wsrep_cluster_state_uuid']} {self['wsrep_cluster_conf_id']} {members}"
+            return f"{self['wsrep_cluster_state_uuid']} {members}"
         if self.is_group and self["group_replication_single_primary_mode"] == "OFF":
             return " ".join(sorted(member["member_id"] for member in self.members))
         return ""
