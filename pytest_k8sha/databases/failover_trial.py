@@ -15,6 +15,8 @@ from pytest_k8sha.chaos.experiment import Blocked, Experiment
 from pytest_k8sha.chaos.faults import pod_fault_spec
 from pytest_k8sha.chaos.lock import ClusterLock
 from pytest_k8sha.databases import faults
+from pytest_k8sha.databases.concurrent_writes import SETTLE_TIMEOUT
+from pytest_k8sha.databases.database import SplitBrain
 from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.kube.objects import is_serving
 from pytest_k8sha.probes.interval import Interval
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites
+    from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites, Overlap
     from pytest_k8sha.databases.engine import Replication
     from pytest_k8sha.databases.operators import Database
     from pytest_k8sha.fleet.cluster import Cluster
@@ -114,9 +116,19 @@ class Case:
         try:
             durable = not self.guarded or self.system.is_synchronous()
         except K8shaError as error:
-            return Observation(holds=None, seen=str(error))
+            # A split brain that outlasts the fault does not end by itself. The verdict reports it.
+            settled = self.effective is not None and _clock.now() - self.effective.hi > SETTLE_TIMEOUT
+            permanent = isinstance(error, SplitBrain) and settled and self.overlap() is not None
+            return Observation(holds=permanent or None, seen=str(error))
         durability = "as before" if durable else "on only one member, but on two before the fault"
         return Observation(holds=durable, seen=f"{self} stores writes {durability}")
+
+    def overlap(self) -> Overlap | None:
+        """Returns how long there were two primaries that did not agree, or None if there never were."""
+        if not self.writing.multi_primary:
+            return self.writing.overlap()
+        separated = self.action in faults.PARTITIONS - {faults.FROM_API}
+        return self.writing.overlap_of_sides(self.effective) if separated and self.effective else None
 
     def look(self) -> bool:
         """Whether the database accepts writes again during the fault.

@@ -92,13 +92,8 @@ def _setting(case: Case) -> str:
 
 def _judge_split_brain(judge: Judge, case: Case) -> str:
     writes, subject = case.writing, _subject(case)
-    if writes.multi_primary:
-        separated = case.effective if case.action in faults.PARTITIONS - {faults.FROM_API} else None
-        overlap = writes.overlap_of_sides(separated) if separated else None
-        observation = f"{len(writes.taken())} writes were acknowledged, by one group of primaries at a time"
-    else:
-        overlap = writes.overlap()
-        observation = f"{len(writes.taken())} writes were acknowledged, by one member at a time"
+    overlap, writer = case.overlap(), "group of primaries" if writes.multi_primary else "member"
+    observation = f"{len(writes.taken())} writes were acknowledged, by one {writer} at a time"
     if overlap:
         observation = (
             f"{overlap.old} acknowledged a write {overlap.duration.lo:.1f} s after {overlap.new} had taken over"

@@ -114,6 +114,8 @@ def test_no_trial_writes_to_a_replica_that_would_accept_it(world, tmp_path):
     world.replication = replace(world.replication, failover=True)
     world.servers["orders-1"] = replica(writable_replica="read_only is OFF")
     judge = Judge()
-    database_leader_loss.lose(world.cluster, judge, world.discover(), DEFAULTS["leader"], tmp_path, action=faults.FREEZE)
+    database_leader_loss.lose(
+        world.cluster, judge, world.discover(), DEFAULTS["leader"], tmp_path, action=faults.FREEZE
+    )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert list(tmp_path.iterdir()) == []

@@ -7,7 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha import _clock
+from pytest_k8sha.databases import faults
 from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites, MemberWrites
+from pytest_k8sha.databases.database import SplitBrain
+from pytest_k8sha.databases.failover_trial import Case
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.probes.writes import Attempt, Outcome
 
@@ -48,3 +52,15 @@ def test_primaries_overlap_only_if_both_sides_of_a_partition_write():
     partition = Interval(1.9, 7.0)
     assert writes("++?????+", "++??++++").overlap_of_sides(partition) is None
     assert writes("++??++++", "++??++++").overlap_of_sides(partition).duration == Interval(1.5, 2.5)
+
+
+@pytest.mark.parametrize(
+    ("a", "ended", "steady"), [("++++++", -100, True), ("++++++", 0, None), ("++----", -100, None)]
+)
+def test_the_trial_stops_waiting_only_for_a_lasting_split_brain_that_it_reports(a, ended, steady):
+    def split():
+        raise SplitBrain("a and b")
+
+    case = Case(SimpleNamespace(is_synchronous=split), writes(a, "--++++"), faults.FROM_REPLICAS, guarded=True)
+    case.effective = Interval(_clock.now() - 200, _clock.now() + ended)
+    assert case.steady().holds is steady
