@@ -108,6 +108,9 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
     with database.temporary_tables([table]):
         for member, status in replicas.items():
             subject, problem = f"{database}: {member}", status.writable_replica
+            if member in database.delayed and not problem:
+                judge.skip(subject, "it is delayed on purpose, so it does not have the test table yet")
+                continue
             try:
                 problem = problem or ("" if _refuses(database, member, table) else "it acknowledged a write")
             except K8shaError as error:

@@ -58,6 +58,12 @@ def test_a_replica_must_refuse_a_write(world):
     assert run(database_replicas.check_read_only_replicas, world) == (Verdict.FAILED, ["replica-writable"])
 
 
+def test_a_delayed_replica_is_skipped(world):
+    world.pod("orders-2", replica(delayed=True))
+    world.servers["orders-2"].replicates = False
+    assert run(database_replicas.check_read_only_replicas, world) == (Verdict.PASSED, [])
+
+
 def test_a_missing_table_is_not_a_refusal(world):
     world.servers["orders-1"].replicates = False
     assert run(database_replicas.check_read_only_replicas, world) == (Verdict.INCONCLUSIVE, [])
