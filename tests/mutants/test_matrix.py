@@ -173,7 +173,18 @@ def _all_pass(suite: str, most: Impact, outcome: Any) -> None:
 # those of Velero need its server (tests/integration/test_restore_velero.py), those of what clusters share another fleet
 # (tests/integration/test_fleet_federation.py), those of failovers a service that fails over (test_failover_drills.py),
 # some kinds of their own (test_system_contract).
-OTHERS = {"network", "serving", "escapes", "tenant-crd", "velero", "federation", "snapshots", "storage", "volumes"}
+OTHERS = {
+    "network",
+    "serving",
+    "escapes",
+    "tenant-crd",
+    "velero",
+    "federation",
+    "snapshots",
+    "storage",
+    "storage-classes",
+    "volumes",
+}
 OTHERS |= {
     "failover-drills",
     "stateful",
