@@ -16,7 +16,7 @@ from pytest_k8sha.databases.database import await_primary as await_primary
 from pytest_k8sha.databases.database import primary_of as primary_of
 from pytest_k8sha.databases.database import read_table as read_table
 from pytest_k8sha.databases.engine import DATABASE_ENGINES
-from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.errors import Inconclusive, K8shaError
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -54,10 +54,18 @@ def discover(
     """Returns the databases in the namespaces: those that the plan names, those that the registered operators and
     ``extra`` find, and those in the remaining pods. A pod belongs to only one."""
     managed = [database for operator in registered(extra) for database in operator.discover(cluster, namespaces)]
-    members = [{(database.namespace, member) for member in database.members()} for database in managed]
+    members = [_member_pods(database) for database in managed]
     discovered = discovery.discover(cluster, namespaces, entries, set().union(*members))
     assigned = {(database.namespace, member) for database in discovered for member in database.members()}
     return [*(database for database, pods in zip(managed, members, strict=True) if not pods & assigned), *discovered]
+
+
+def _member_pods(database: Database) -> set[tuple[str, str]]:
+    """A plugin's database that cannot list its members is still returned, so that the checks report it."""
+    try:
+        return {(database.namespace, member) for member in database.members()}
+    except (K8shaError, AttributeError):
+        return set()
 
 
 def engines() -> str:
