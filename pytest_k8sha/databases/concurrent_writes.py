@@ -180,6 +180,10 @@ class ConcurrentWrites:
         """Whether a write was sent to the original leader after ``since``, with or without a response."""
         return any(attempt.invoked > since for attempt in list(self._original_leader.ledger.attempts.values()))
 
+    def has_responded(self, since: float) -> bool:
+        """Whether the original leader has acknowledged or refused a write that was sent after ``since``."""
+        return any(attempt.invoked > since and _answered(attempt) for attempt in self._original_leader.attempts())
+
     @property
     def _original_leader(self) -> MemberWrites:
         return next(member for member in self.members if member.name == self.leader)

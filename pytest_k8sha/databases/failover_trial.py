@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import _clock
@@ -12,11 +12,12 @@ from pytest_k8sha._registry import ExtensionPoint
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.chaos.engine import Observation
 from pytest_k8sha.chaos.experiment import Blocked, Experiment
-from pytest_k8sha.chaos.faults import pod_fault_spec
 from pytest_k8sha.chaos.lock import ClusterLock
 from pytest_k8sha.databases import faults
 from pytest_k8sha.databases.concurrent_writes import SETTLE_TIMEOUT
 from pytest_k8sha.databases.database import SplitBrain
+from pytest_k8sha.databases.pod_database import PodDatabase
+from pytest_k8sha.databases.services import await_write_services
 from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.kube.objects import is_serving
 from pytest_k8sha.probes.interval import Interval
@@ -40,8 +41,8 @@ LOCK_MARGIN = REJOIN_TIMEOUT + 240.0
 """Seconds that the check may take in addition to the time allowed for the failovers."""
 
 RESPONSE_TIMEOUT = 60.0
-"""Seconds for the first writes to be accepted, for the cluster to report a killed container, and for the failed member
-to respond again. Long enough to open two database sessions in a row."""
+"""Seconds for the first writes to be accepted, and for the failed member to respond again. Long enough to open two
+database sessions in a row."""
 
 OVERLAP_WATCH = 5.0
 """Seconds that a partition lasts after another member has taken over, to see whether the old primary still writes."""
@@ -80,6 +81,8 @@ class Case:
     """Why the fault was not injected."""
     effective: Interval | None = None
     """From when the fault's effect was measured until it was undone."""
+    services: dict[str, str] = field(default_factory=dict)
+    """What was wrong with each write Service during a partition, after another member had taken over."""
 
     def __str__(self) -> str:
         return str(self.system)
@@ -99,16 +102,7 @@ class Case:
 
     def order(self, demand: TrialThreshold) -> ExperimentSpec:
         """Returns the experiment that kills or freezes the primary."""
-        leader = self.writing.leader
-        return pod_fault_spec(
-            f"{self.action}-{leader}"[:63].rstrip("-"),
-            self.action,
-            [self.system.namespace],
-            [leader],
-            container=self.system.container(leader),
-            prove_within=RESPONSE_TIMEOUT,
-            recover_within=max(REJOIN_TIMEOUT, 2 * demand.within),
-        )
+        return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(demand))
 
     def steady(self) -> Observation:
         """Whether writes are as durable as before the fault. A replica that has just rejoined may replicate
@@ -154,8 +148,12 @@ def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> N
         list(pool.map(lambda case: _run_case(cluster, case, threshold, lock), cases))
 
 
+def _rejoin_timeout(threshold: TrialThreshold) -> float:
+    return max(REJOIN_TIMEOUT, 2 * threshold.within)
+
+
 def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: ClusterLock) -> None:
-    recover_within = max(REJOIN_TIMEOUT, 2 * threshold.within)
+    recover_within = _rejoin_timeout(threshold)
 
     def steady() -> Observation:
         return Observation.all_of([_members_ready(cluster, case), case.steady()])
@@ -200,18 +198,28 @@ def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
 
 
 def _hold_partition(case: Case, threshold: TrialThreshold, verified: float) -> None:
-    """Holds the partition until another member has taken over. A primary that keeps accepting writes is watched for
-    longer than its database needs to detect a failure, because a second primary may still appear."""
+    while not partition_is_over(case, threshold, verified, _clock.now()):
+        _clock.pause(0.2)
+    database, resumed = case.system, case.resumed
+    replaced = resumed is not None and resumed.member != case.writing.leader and not case.writing.multi_primary
+    if resumed and replaced and isinstance(database, PodDatabase):
+        case.services = await_write_services(database, lambda: [resumed.member])
+
+
+def partition_is_over(case: Case, threshold: TrialThreshold, since: float, now: float) -> bool:
+    """Whether a partition that took effect at ``since`` has shown its result. Sets ``case.resumed``.
+
+    It is over soon after another member has taken over and the old primary has responded. Otherwise it lasts longer
+    than the database needs to detect a failure: a second primary may still appear, or a hanging one may resume. With
+    multi-primary replication the other members write anyway, so that is no takeover.
+    """
     detection = case.replication.detection if case.replication else None
     watch = threshold.within if detection is None else min(1.5 * detection + 2 * OVERLAP_WATCH, MAX_PARTITION)
-    deadline = _clock.Deadline(max(watch, threshold.within))
-    while True:
-        writes, now = [write for write in case.writing.taken() if write.invoked > verified], _clock.now()
-        takeover = next((write for write in writes if write.member != case.writing.leader), None)
-        recent = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
-        case.resumed = takeover or recent
-        if takeover and now - takeover.settled >= OVERLAP_WATCH:
-            return
-        if not takeover and (deadline.passed or (recent and deadline.spent >= watch)):
-            return
-        _clock.pause(0.2)
+    writes = [write for write in case.writing.taken() if write.invoked > since]
+    takeover = next((write for write in writes if write.member != case.writing.leader), None)
+    recent = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
+    case.resumed = takeover or recent
+    if takeover is None:
+        return now - since >= (watch if recent else max(watch, threshold.within))
+    decided = not case.writing.multi_primary and case.writing.has_responded(takeover.settled)
+    return now - takeover.settled >= OVERLAP_WATCH and (decided or now - since >= watch)

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._wait import eventually
 from pytest_k8sha.chaos.experiment import Blocked
 from pytest_k8sha.databases import faults
 from pytest_k8sha.databases.pod_database import PodDatabase
-from pytest_k8sha.databases.services import WRITE, services_of
-from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.databases.services import SERVICE_TIMEOUT, await_write_services
+from pytest_k8sha.errors import K8shaError, NotEvaluated
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes import thresholds
 from pytest_k8sha.probes.interval import Interval
@@ -24,9 +22,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
 
 TABLE = "database failovers"
-
-SERVICE_TIMEOUT = 30.0
-"""Seconds after the recovery for a write Service to lead to the new primary."""
 
 UNKNOWN = "not measured"
 
@@ -158,18 +153,23 @@ def _judge_services(judge: Judge, case: Case) -> None:
     database = case.system
     if not isinstance(database, PodDatabase) or not case.resumed or case.resumed.member == case.writing.leader:
         return
-    problems: dict[str, str] = {}
-
-    def all_correct() -> bool:
-        services = [service for service in services_of(database) if service.role == WRITE]
-        statuses = database.statuses()[0] if services else {}
-        primaries = [member for member, status in statuses.items() if status.primary]
-        problems.update({service.name: service.problem(primaries, statuses) for service in services if primaries})
-        return not any(problems.values())
-
+    for name, problem in case.services.items():
+        observation = f"{case.what} and replaced; {SERVICE_TIMEOUT:g} s later {problem}"
+        judge.that(
+            not problem,
+            f"{_subject(case)}: Service {name} during the partition",
+            seen=f"{case.what} and replaced; {SERVICE_TIMEOUT:g} s later {problem}"
+            if problem
+            else "it leads to the new primary",
+            rule="a Service for writes leads only to the primary",
+            remedy="a partitioned member cannot remove its own role label: use a readiness probe that fails on a member "
+            "that is neither the primary nor replicating from it",
+            code="service-wrong-member",
+        )
     try:
-        with suppress(WaitTimeout):
-            eventually(all_correct, what="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
+        problems = await_write_services(
+            database, lambda: [member for member, status in database.statuses()[0].items() if status.primary]
+        )
     except K8shaError as error:
         judge.unsure(f"{_subject(case)}: Services", str(error))
         return

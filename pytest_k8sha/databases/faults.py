@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.chaos.engines.nodes import NodesEngine, node_fault_spec
 from pytest_k8sha.chaos.engines.partition import PartitionEngine, provider_partitions
@@ -46,11 +46,9 @@ def experiments(
 ) -> list[tuple[ExperimentSpec, ChaosEngine]]:
     """Returns the experiments that inject the fault, in order. They accept outages and PodDisruptionBudget violations,
     which the trial reports. Raises `NotEvaluated` if the fault is not possible."""
-    namespace, name = database.namespace, f"{fault}-{primary}"[:63].rstrip("-.").replace(".", "-")
-    durations: dict[str, Any] = {"prove_within": PROVE_WITHIN, "recover_within": recover_within}
     if fault in {KILL, FREEZE}:
-        spec = pod_fault_spec(name, fault, [namespace], [primary], container=database.container(primary), **durations)
-        return [(spec, PodsEngine(cluster))]
+        return [(container_fault(database, primary, fault, recover_within), PodsEngine(cluster))]
+    namespace, name = database.namespace, _name(fault, primary)
     node = cluster.resource("v1", "Pod").get(primary, namespace)["spec"]["nodeName"]
     managers = database.managers() if isinstance(database, PodDatabase) else []
     pods = {*database.members(), *managers}
@@ -62,7 +60,15 @@ def experiments(
         raise NotEvaluated("it has no replica")
     selection = {"namespaces": [namespace], "names": peers} if peers else None
     other = OtherSide.model_validate({"pods": selection, "apiServer": fault != FROM_REPLICAS})
-    spec = pod_fault_spec(name, "partition", [namespace], [primary], other_side=other, **durations)
+    spec = pod_fault_spec(
+        name,
+        "partition",
+        [namespace],
+        [primary],
+        other_side=other,
+        prove_within=PROVE_WITHIN,
+        recover_within=recover_within,
+    )
     steps: list[tuple[ExperimentSpec, ChaosEngine]] = [(spec, PartitionEngine(cluster))]
     if fault == WITH_NODE:
         if CONTROL_PLANE in labels_of(cluster.resource("v1", "Node").get(node)):
@@ -70,3 +76,20 @@ def experiments(
         provider_partitions(cluster)
         steps.append((node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)))
     return steps
+
+
+def container_fault(database: Database, primary: str, fault: str, recover_within: float) -> ExperimentSpec:
+    """Returns the experiment that kills or freezes the server's container."""
+    return pod_fault_spec(
+        _name(fault, primary),
+        fault,
+        [database.namespace],
+        [primary],
+        container=database.container(primary),
+        prove_within=PROVE_WITHIN,
+        recover_within=recover_within,
+    )
+
+
+def _name(fault: str, primary: str) -> str:
+    return f"{fault}-{primary}"[:63].rstrip("-.").replace(".", "-")

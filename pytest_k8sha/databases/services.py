@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha._wait import eventually
+from pytest_k8sha.errors import WaitTimeout
 from pytest_k8sha.kube.objects import labels_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from pytest_k8sha.databases.pod_database import PodDatabase
     from pytest_k8sha.kube.resources import Object
 
 WRITE, READ = "write", "read"
+
+SERVICE_TIMEOUT = 30.0
+"""Seconds for a write Service to lead to a new primary."""
 
 _VALUES = {WRITE: "master|primary|leader", READ: "replicas?|slave|secondary|standby|read"}
 """The label values with which a selector asks for a role."""
@@ -53,6 +59,21 @@ def services_of(database: PodDatabase) -> list[DatabaseService]:
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(namespace)
     services = cluster.resource("v1", "Service").list(namespace)
     return classify(services, slices, pods, database.login.port or database.engine.port)
+
+
+def await_write_services(database: PodDatabase, primaries: Callable[[], Collection[str]]) -> dict[str, str]:
+    """Waits until the write Services lead only to the primaries. Returns what is then wrong with each, by name."""
+    problems: dict[str, str] = {}
+
+    def all_correct() -> bool:
+        services = [service for service in services_of(database) if service.role == WRITE]
+        current = primaries() if services else ()
+        problems.update({service.name: service.problem(current, current) for service in services if current})
+        return not any(problems.values())
+
+    with suppress(WaitTimeout):
+        eventually(all_correct, what="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
+    return problems
 
 
 def classify(

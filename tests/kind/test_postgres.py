@@ -69,8 +69,8 @@ class TestFaults:
             yield trials
 
     def test_two_pods_with_the_primary_label_are_not_two_primaries(self, trials: Trials) -> None:
-        """A primary that cannot reach the API server steps down, but cannot remove its label. Users of Zalando's
-        operator reported that as a split brain (https://github.com/zalando/postgres-operator/issues/2854).
+        """A primary that cannot reach the API server steps down, but cannot remove its label. It is not ready, so it
+        leaves the Service.
 
         It comes first, because it watches the only run of AVL-DBS-010.
         """

@@ -66,7 +66,7 @@ class SingleFault:
             raise Inconclusive(f"{problem}: {error.last}") from error
 
     def status(self) -> Observation:
-        """Whether the controller reports the fault as injected. That is no proof of its effect."""
+        """Whether the controller reports the fault as injected. Its effect must be measured separately."""
         return self._engine.observe(self._plan)
 
     def recover(self) -> None:

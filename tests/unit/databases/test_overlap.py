@@ -11,7 +11,7 @@ from pytest_k8sha import _clock
 from pytest_k8sha.databases import faults
 from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites, MemberWrites
 from pytest_k8sha.databases.database import SplitBrain
-from pytest_k8sha.databases.failover_trial import Case
+from pytest_k8sha.databases.failover_trial import Case, partition_is_over
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.probes.writes import Attempt, Outcome
 
@@ -64,3 +64,26 @@ def test_the_trial_stops_waiting_only_for_a_lasting_split_brain_that_it_reports(
     case = Case(SimpleNamespace(is_synchronous=split), writes(a, "--++++"), faults.FROM_REPLICAS, guarded=True)
     case.effective = Interval(_clock.now() - 200, _clock.now() + ended)
     assert case.steady().holds is steady
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "multi_primary", "ends"),
+    [
+        ("+?--", "--++", False, 8),
+        ("+???", "--++", False, 40),
+        ("++++", "++++", True, 40),
+        ("++++", "----", False, 40),
+        ("+???", "----", False, 60),
+    ],
+    ids=["old primary steps down", "old primary hangs", "multi-primary", "primary keeps writing", "no primary"],
+)
+def test_a_partition_lasts_until_its_result_is_known(a, b, multi_primary, ends):
+    """The database detects a failure after 20 s, and writes must resume within 60 s."""
+
+    def is_over(now):
+        history = writes(*(signs.ljust(now, signs[-1])[:now] for signs in (a, b)))
+        history.multi_primary = multi_primary
+        case = Case(None, history, faults.FROM_BOTH, guarded=False, replication=SimpleNamespace(detection=20))
+        return partition_is_over(case, SimpleNamespace(within=60), 0, now)
+
+    assert next(filter(is_over, range(1, 100))) == ends
