@@ -158,12 +158,10 @@ def _judge_services(judge: Judge, case: Case) -> None:
         judge.that(
             not problem,
             f"{_subject(case)}: Service {name} during the partition",
-            seen=f"{case.what} and replaced; {SERVICE_TIMEOUT:g} s later {problem}"
-            if problem
-            else "it leads to the new primary",
+            seen=observation if problem else "it leads to the new primary",
             rule="a Service for writes leads only to the primary",
-            remedy="a partitioned member cannot remove its own role label: use a readiness probe that fails on a member "
-            "that is neither the primary nor replicating from it",
+            remedy="a partitioned member cannot remove its own role label: use a readiness probe that fails on a "
+            "member that is neither the primary nor replicating from it",
             code="service-wrong-member",
         )
     try:

@@ -136,20 +136,20 @@ class PodsEngine:
 
     def inject(self, plan: Plan) -> None:
         action, selection = plan.order.spec.action, _selection_of(plan.order)
-        if action == "container-kill" and (killer := container_killer_of(self._cluster)):
-
-            def kill(target: Target) -> None:
-                pod, name = self._pods[target.uid], self._container_name(target, selection)
-                killer.kill(self._cluster, pod, name or pod["spec"]["containers"][0]["name"])
-
-            with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-                list(pool.map(kill, plan.targets))
-            return
         if action in {"container-kill", "freeze"}:
-            faults = self._cluster.faults
-            inject = faults.kill_container if action == "container-kill" else faults.freeze_container
+            killer = container_killer_of(self._cluster) if action == "container-kill" else None
+
+            def inject(target: Target) -> None:
+                if killer:
+                    pod, name = self._pods[target.uid], self._container_name(target, selection)
+                    killer.kill(self._cluster, pod, name or pod["spec"]["containers"][0]["name"])
+                elif action == "freeze":
+                    self._cluster.faults.freeze_container(*self._container(target, selection))
+                else:
+                    self._cluster.faults.kill_container(*self._container(target, selection))
+
             with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-                list(pool.map(lambda target: inject(*self._container(target, selection)), plan.targets))
+                list(pool.map(inject, plan.targets))
             return
         for target in plan.targets:
             match action:
