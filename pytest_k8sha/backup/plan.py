@@ -172,7 +172,11 @@ class ApplicationPlan(Part):
     @model_validator(mode="before")
     @classmethod
     def _all_unless_named(cls, keys: Any) -> Any:
-        return {"all_databases": "database" not in keys, **keys} if isinstance(keys, dict) else keys
+        if not isinstance(keys, dict):
+            return keys
+        if type(keys.get("database")) is int:  # Redis numbers its databases
+            keys = {**keys, "database": str(keys["database"])}
+        return {"all_databases": not keys.get("database"), **keys}
 
     @property
     def only_database(self) -> str:

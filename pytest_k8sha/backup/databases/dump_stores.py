@@ -74,14 +74,14 @@ def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "
         path = next((parent for parent in parents if f"/{parent}".rstrip("/") in directories), None)
         if path is None or (plan.file != "*" and not path):  # the top directory has no name that could match
             path = file.path
-        if _is_selected(path, plan.file, is_file=path == file.path):
+        if _is_selected(path, plan.file):
             groups.setdefault(path, []).append(file)
     return [Dump(path, tuple(group)) for path, group in groups.items()]
 
 
-def _is_selected(path: str, pattern: str, *, is_file: bool) -> bool:
+def _is_selected(path: str, pattern: str) -> bool:
     if pattern == "*":
-        return not (is_file and _NOT_A_DUMP.search(path))
+        return not _NOT_A_DUMP.search(path)
     return any(fnmatchcase(name, pattern) for name in (path, *path.split("/")))
 
 

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.resources import Object
 
 TABLE = "stored dumps"
+LISTED_DUMPS = 5
 MAX_PARALLEL = 2
 """The number of dumps that are restored concurrently. More would distort their restore times."""
 
@@ -168,10 +169,8 @@ class _Trial:
         """Returns the number of harmless errors."""
         self._fetch(pod, cronjob)
         self._finish("copy")
-        timestamp = pod.inspect().get("taken", "")
-        if timestamp.isdecimal() and float(timestamp) < (
-            self.began or self.written
-        ):  # the job may have copied an old file
+        timestamp = pod.inspect().get("taken", "")  # the job may have copied an old file
+        if timestamp.isdecimal() and float(timestamp) < (self.began or self.written):
             self.began = float(timestamp)
         self._finish("unpack")
         pod.start()
@@ -191,21 +190,34 @@ class _Trial:
         offset = self.now - store_time if abs(self.now - store_time) > job_runs.CLOCK_SKEW else 0.0
         runs = job_runs.runs(cronjob, self.cluster.resource("batch/v1", "Job").list(plan.namespace))
         dumps = dump_stores.dumps(files, plan, pod.scripts.directory)
-        dump = dump_stores.newest([d for d in dumps if not job_runs.is_unfinished(d.written + offset, runs)])
+        idle = store_time - plan.takes  # a sidecar can keep a job active long after its dump has ended
+        finished = [d for d in dumps if d.written < idle or not job_runs.is_unfinished(d.written + offset, runs)]
+        dump = dump_stores.newest(finished)
         if dump is None:
             store = f"the bucket {plan.bucket}" if bucket else f"the claim {plan.claim}"
             problem = f"{store} has no dump that matches {plan.prefix}{plan.file}"
-            if dumps or not any(run.end for run in runs):
+            if dumps or not any(run.end or self.now - run.start > plan.max_age for run in runs):
                 raise Inconclusive(f"{problem} from a finished run of CronJob {plan}")
             raise BadDump(problem, "dump-missing")
         self.dump, self.written = dump, dump.written + offset
         self.began = job_runs.start_of(self.written, runs)
+        since = self.began - offset if self.began else dump.written - dump_stores.SAME_RUN_SECONDS
+        self._skip_dumps([other for other in finished if other is not dump and other.written >= since])
         if not dump.size:
             raise BadDump("is empty", "dump-empty")
         if bucket:
             pod.download(dump, bucket)
         else:
             pod.copy(dump)
+
+    def _skip_dumps(self, dumps: Sequence[Dump]) -> None:
+        """A job may write a dump for each database, and only one of them is restored."""
+        if dumps:
+            names = [f"{dump} ({dump.size} bytes)" for dump in sorted(dumps, key=lambda dump: dump.size)]
+            suffix = f" and {len(names) - LISTED_DUMPS} more" if names[LISTED_DUMPS:] else ""
+            remedy = "to test them, list the job once for each `file` in the restore plan"
+            description = f"not restored: {', '.join(names[:LISTED_DUMPS])}{suffix}; {remedy}"
+            self.judge.skip(f"{self.subject}: other dumps of that time", description)
 
     def _finish(self, step: str) -> None:
         self.steps[step] = _clock.now() - self._started - sum(self.steps.values())

@@ -46,7 +46,11 @@ elif [ -d "$DUMP" ]; then
   [ -z "$(find "$DUMP" -name '[0-9]*.dat*')" ] || exit {INCOMPLETE}
   exit {UNSUPPORTED}
 else
-  case $(head -c 7 "$DUMP") in --* | pg_dump) ;; *) exit {UNSUPPORTED} ;; esac
+  case $(head -c 7 "$DUMP") in
+    '-- MySQ' | '-- Mari') exit {UNSUPPORTED} ;;
+    --* | pg_dump) ;;
+    *) exit {UNSUPPORTED} ;;
+  esac
   tail -c 300 "$DUMP" | grep -q "^-- PostgreSQL $kind dump complete" || exit {INCOMPLETE}
   name=$(opening | sed -n 's/^\\connect \([A-Za-z0-9_]*\)$/\1/p' | head -n 1)
 fi

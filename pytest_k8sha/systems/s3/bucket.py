@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
@@ -25,6 +26,9 @@ _ABSENT_SETTINGS = frozenset(
         "NoSuchObjectLockConfiguration",
     }
 )
+_DEFAULT_SESSION_LOCK = threading.Lock()
+"""The default session of boto3 is not thread-safe, although its clients are."""
+
 NO_OBJECT_LOCK = "no object lock"
 """Describes a bucket in which no object can be locked."""
 
@@ -127,7 +131,8 @@ def s3_client(endpoint: str = "", region: str = "", *, attempts: int = 2) -> Any
         raise EnvironmentFailure("S3 needs boto3", remedy="pip install boto3") from error
     style: Any = {"addressing_style": "path"} if endpoint else {}
     config = Config(connect_timeout=5, read_timeout=30, retries={"total_max_attempts": attempts}, s3=style)
-    return boto3.client("s3", endpoint_url=endpoint or None, region_name=region or None, config=config)
+    with _DEFAULT_SESSION_LOCK:
+        return boto3.client("s3", endpoint_url=endpoint or None, region_name=region or None, config=config)
 
 
 class S3:
@@ -135,7 +140,11 @@ class S3:
 
     def __init__(self, plan: ObjectStorePlan) -> None:
         self._name, self._prefix = plan.bucket, plan.prefix
-        self._client = s3_client(plan.endpoint, plan.region)
+        try:
+            self._client = s3_client(plan.endpoint, plan.region)
+        except ValueError as error:
+            remedy = "set `endpoint` to a URL such as https://HOST:PORT, and `region` to a name such as us-east-1"
+            raise Inconclusive(f"bucket {self._name}: {error}", remedy=remedy) from error
 
     def items(self) -> list[Item]:
         items: list[Item] = []
@@ -159,7 +168,7 @@ class S3:
         from email.utils import parsedate_to_datetime
 
         before = _clock.now()
-        answer = self._request("list_objects_v2", Bucket=self._name, MaxKeys=1)
+        answer = self._request("list_objects_v2", Bucket=self._name, Prefix=self._prefix, MaxKeys=1)
         took = _clock.now() - before
         text = answer["ResponseMetadata"]["HTTPHeaders"].get("date", "")
         try:

@@ -19,9 +19,12 @@ from pytest_k8sha.backup.databases.dump_stores import StoredFile
 from pytest_k8sha.backup.databases.job_runs import Run
 from pytest_k8sha.backup.databases.scratch_pod import BadDump
 from pytest_k8sha.backup.plan import ApplicationPlan, aged
+from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.databases.pod_database import PodDatabase
 from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.kube.execute import Executed
+from pytest_k8sha.model import Verdict
+from pytest_k8sha.suites.restore import stored_dumps
 
 DAY = 86400
 DIRECTORY = r"(.*)/toc\.dat"
@@ -44,6 +47,7 @@ def plan(**keys: Any) -> ApplicationPlan:
         ([("1/toc.dat", 5, 0), ("2/toc.dat", 5, DAY), ("2/7.dat.gz", 20, DAY), ("2/", 0, DAY)], {}, ("2", 25)),
         ([("db-1/toc.dat", 5, 0), ("db-1/7.dat", 2, 0), ("x-2/toc.dat", 5, DAY)], {"file": "db-*"}, ("db-1", 7)),
         ([("toc.dat", 5, 0), ("7.dat", 2, 0)], {}, ("/", 7)),
+        ([("1/toc.dat", 5, 0), ("next.tmp/toc.dat", 9, DAY), (".part/toc.dat", 9, DAY)], {}, ("1", 5)),
     ],
 )
 def test_the_newest_dump_is_chosen(files: list[tuple[str, int, int]], keys: dict[str, str], expected: Any) -> None:
@@ -55,6 +59,47 @@ def test_the_newest_dump_is_chosen(files: list[tuple[str, int, int]], keys: dict
 def test_a_plan_without_a_database_means_all_of_them() -> None:
     assert (aged(plan(), 60).only_database, aged(plan(database="postgres"), 60).only_database) == ("", "postgres")
     assert plan(database="shop", all_databases=True).only_database == ""
+    assert plan(database="").all_databases
+
+
+def test_a_redis_database_may_be_a_number() -> None:
+    assert plan(database=0).only_database == "0"
+
+
+def fetch(monkeypatch: pytest.MonkeyPatch, files: list[tuple[str, int, int]], runs: list[Run], now: float) -> Any:
+    """Returns a trial that has selected one of the files."""
+    monkeypatch.setattr(stored_dumps, "server_time", lambda _: now)
+    monkeypatch.setattr(job_runs, "runs", lambda *_: runs)
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: []))
+    listing, scripts = ([StoredFile(*file) for file in files], now), DumpScripts("", "", "", "")
+    pod: Any = SimpleNamespace(files=lambda: listing, scripts=scripts, copy=lambda _: None)
+    trial = stored_dumps._Trial(Judge(), cluster, plan(), 60)
+    trial._fetch(pod, {})
+    return trial
+
+
+@pytest.mark.parametrize(("age", "expected"), [(60, "1.sql"), (3600, "2.sql")])
+def test_a_job_that_never_ends_does_not_hide_its_dump(age: int, expected: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A sidecar keeps a job active after its dump is stored."""
+    files, runs = [("1.sql", 9, 50), ("2.sql", 9, 9 * DAY)], [Run(0, 60), Run(9 * DAY - 50, None)]
+    assert fetch(monkeypatch, files, runs, 9 * DAY + age).dump.path == expected
+
+
+@pytest.mark.parametrize(("now", "is_bad"), [(3600, False), (2 * DAY, True)])
+def test_a_job_that_hangs_without_a_dump_fails(now: int, is_bad: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(Inconclusive, match="has no dump") as raised:
+        fetch(monkeypatch, [], [Run(0, None)], now)
+    assert isinstance(raised.value, BadDump) is is_bad
+
+
+@pytest.mark.parametrize("runs", [[], [Run(DAY - 9, DAY + 9)]])
+def test_the_other_dumps_of_a_run_are_named(runs: list[Run], monkeypatch: pytest.MonkeyPatch) -> None:
+    trial = fetch(monkeypatch, [("old.sql", 9, 0), ("shop.sql", 9, DAY), ("users.sql", 0, DAY)], runs, DAY + 60)
+    [finding] = trial.judge.findings
+    assert (finding.verdict, finding.seen.partition(";")[0]) == (
+        Verdict.NOT_EVALUATED,
+        "not restored: users.sql (0 bytes)",
+    )
 
 
 def test_a_file_belongs_to_the_run_that_wrote_it() -> None:

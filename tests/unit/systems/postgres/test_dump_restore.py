@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
+
 import pytest
 
+from pytest_k8sha import _process
+from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.kube.execute import Executed
 from pytest_k8sha.systems.postgres import scratch
@@ -26,6 +31,21 @@ from pytest_k8sha.systems.postgres.transactions import LONGEST_TRANSACTION, WRAP
 def test_only_errors_that_lose_data_are_reported(error: str, statement: str, reported: str) -> None:
     output = f"psql:<stdin>:9: ERROR:  {error} psql:<stdin>:9: STATEMENT:  {statement}\npsql exited with code 0\n"
     assert load_errors(Executed(0, output, ""), scratch.scripts(lambda _: [])) == (reported, int(not reported))
+
+
+@pytest.mark.parametrize(
+    ("text", "code"),
+    [
+        ("--\n-- PostgreSQL database dump\n--\n-- PostgreSQL database dump complete\n", 0),
+        ("--\n-- PostgreSQL database cluster dump\n--\n-- PostgreSQL database dump complete\n", INCOMPLETE),
+        ("-- MySQL dump 10.13\n-- Dump completed\n", UNSUPPORTED),
+        ("-- MariaDB dump 10.19\n-- Dump completed\n", UNSUPPORTED),
+    ],
+)
+def test_only_its_own_dumps_need_the_end_marker(text: str, code: int, tmp_path: Path) -> None:
+    (tmp_path / "dump").write_text(text)
+    env = {"PATH": os.defpath, "DUMP": str(tmp_path / "dump")}
+    assert _process.run(["sh", "-c", scratch.INSPECT], cwd=tmp_path, env=env, timeout=30, check=False).code == code
 
 
 def test_a_restore_that_stops_early_is_an_error() -> None:
