@@ -163,16 +163,18 @@ class ConcurrentWrites:
         with suppress(WaitTimeout):
             eventually(all_answered, what="every member has responded", timeout=within)
 
-    def resumed(self, since: float, *, elsewhere: bool) -> AcknowledgedWrite | None:
-        """Returns the first write that was acknowledged after a fault whose injection ended at ``since``.
+    def resumed(self, since: float, *, elsewhere: bool, began: float | None = None) -> AcknowledgedWrite | None:
+        """Returns the first write that was acknowledged after a fault whose injection lasted from ``began`` to
+        ``since``.
 
         It counts if another member acknowledged it or, unless ``elsewhere`` is set, if the old leader did after a
         failed write. Writes that a terminating leader still accepts do not count.
         """
+        began = since if began is None else began
         for write in self.taken():
             if write.invoked <= since:
                 continue
-            if write.member != self.leader or (not elsewhere and self._failed(since, write.invoked)):
+            if write.member != self.leader or (not elsewhere and self._failed(began, write.invoked)):
                 return write
         return None
 

@@ -132,7 +132,7 @@ class Case:
         """
         frozen = self.action == faults.FREEZE
         if self.resumed is None and self.inject is not None:
-            self.resumed = self.writing.resumed(self.inject.hi, elsewhere=frozen)
+            self.resumed = self.writing.resumed(self.inject.hi, elsewhere=frozen, began=self.inject.lo)
         return self.resumed is not None and (not frozen or self.writing.is_asked(self.resumed.settled))
 
 

@@ -132,7 +132,7 @@ class TestFaults:
         cls, cluster: Cluster, postgres_image: str, tmp_path_factory: pytest.TempPathFactory
     ) -> Iterator[Trials]:
         with deployed(cluster, [GOOD, NOT_FENCED], postgres=postgres_image):
-            yield Trials(cluster, [GOOD], tmp_path_factory.mktemp("cnpg"), "45s")
+            yield Trials(cluster, [GOOD], tmp_path_factory.mktemp("cnpg"), "75s")
 
     @pytest.mark.parametrize("check", [check for check in CHECKS if check != "AVL-DBS-011"])
     def test_synchronous_replication_loses_nothing(self, check: str, trials: Trials, matrix: Matrix) -> None:

@@ -15,6 +15,9 @@ if TYPE_CHECKING:
 DEFAULT_LEASE = 15
 """Seconds for which a replica waits for the Lease of a primary that has not released it."""
 
+STATUS_TIMEOUT = 30
+"""Seconds for which the operator waits for the status of an instance, before it starts a failover."""
+
 OUTAGE_REMEDY = (
     "run three instances, and shorten spec.failoverDelay and spec.probes.readiness; the operator does not replace a "
     "primary whose pod is ready, so alert on a synchronous primary that reaches no replica, and switch over with "
@@ -49,7 +52,9 @@ def with_settings(replication: Replication, spec: Object) -> Replication:
         settings.append("isolationCheck.enabled = false")
         remedies.append("set spec.probes.liveness.isolationCheck.enabled to true")
     failure = max(
-        _duration(probes.get("readiness") or {}, 30), _duration(liveness, spec.get("livenessProbeTimeout", 30))
+        STATUS_TIMEOUT,
+        _duration(probes.get("readiness") or {}, 30),
+        _duration(liveness, spec.get("livenessProbeTimeout", 30)),
     )
     return replace(
         replication,

@@ -61,6 +61,11 @@ def test_what_a_dying_leader_takes_is_no_recovery(elsewhere: bool) -> None:
     assert (found is None) == elsewhere
 
 
+def test_a_primary_that_restarts_before_the_injection_returns_has_resumed() -> None:
+    restarted = member("a", (OK, 1.0, 1.1), (INFO, 2.0, 2.1), (OK, 6.0, 6.1))
+    assert writing(restarted).resumed(5.0, elsewhere=False, began=1.5).invoked == 6.0
+
+
 def test_what_was_sent_to_a_silent_leader() -> None:
     """It need not have been answered; what was sent before does not count."""
     silent = member("a", (OK, 1.0, 1.1), (INFO, 3.0, 8.0))

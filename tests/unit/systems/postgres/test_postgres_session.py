@@ -93,6 +93,7 @@ def test_a_paused_patroni_has_no_failover() -> None:
     ("spec", "detection"),
     [
         ({}, 45),
+        ({"probes": {kind: {"periodSeconds": 1, "failureThreshold": 1} for kind in ("readiness", "liveness")}}, 45),
         ({"failoverDelay": 300}, 345),
         ({"livenessProbeTimeout": 90, "primaryLease": {"leaseDurationSeconds": 60}}, 150),
         ({"probes": {"readiness": {"periodSeconds": 20, "failureThreshold": 6}}}, 135),
