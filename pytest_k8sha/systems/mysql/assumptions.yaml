@@ -15,8 +15,8 @@ assumed:
     is: performance_schema.replication_group_members
     says: lists the members of a replication group; one that cannot reach a majority commits nothing; seen on MySQL 9.6.0
   component:
-    is: [wsrep_cluster_status, wsrep_incoming_addresses]
-    says: a Galera member accepts writes only in a primary component, and the sides of a split differ in their members; seen on Galera 26.4.23
+    is: [wsrep_cluster_status, wsrep_cluster_size]
+    says: a Galera member accepts writes only in a primary component, and all members of a component report the same size; seen on Galera 26.4.23
   end_of_response:
     is: DELIMITER
     says: without an argument, the client prints an error with the line number and sends nothing; seen with the clients of MySQL 9.6.0 and MariaDB 10.11.19

@@ -113,11 +113,14 @@ class State:
         return ""
 
     def _component(self) -> str:
-        """Both sides of a split keep the cluster's UUID, so the members are part of the name."""
+        """Both sides of a split keep the cluster's UUID, so they are told apart by their size or their members.
+
+        Galera's wsrep_incoming_addresses cannot be compared: it lacks the members that joined while this one waited for
+        its snapshot. Two equal sides of several members count as one, and only the missing writes reveal them.
+        """
         if self.is_galera:
-            alone = self["wsrep_cluster_size"] == "1"
-            members = self["wsrep_gcomm_uuid"] if alone else sorted(self["wsrep_incoming_addresses"].split(","))
-            return f"{self['wsrep_cluster_state_uuid']} {members}"
+            size = self["wsrep_cluster_size"]
+            return f"{self['wsrep_cluster_state_uuid']} {self['wsrep_gcomm_uuid'] if size == '1' else size}"
         if self.is_group and self["group_replication_single_primary_mode"] == "OFF":
             return " ".join(sorted(member["member_id"] for member in self.members))
         return ""

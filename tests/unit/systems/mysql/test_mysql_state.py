@@ -34,7 +34,7 @@ def group(*states, **variables):
 
 
 def galera(size=3, options="", **variables):
-    status = {"wsrep_cluster_status": "Primary", "wsrep_ready": "ON", "wsrep_incoming_addresses": "AUTO"}
+    status = {"wsrep_cluster_status": "Primary", "wsrep_ready": "ON"}
     provider = {"wsrep_provider": "libgalera_smm.so", "wsrep_provider_options": options}
     return server(**{**status, **provider, "wsrep_cluster_size": str(size), **variables})
 
@@ -68,6 +68,14 @@ def test_the_sides_of_a_galera_split_are_different_components():
         return {galera(size, wsrep_gcomm_uuid=member).status().component for member in "ab"}
 
     assert (len(components(1)), len(components(2))) == (2, 1)
+    assert galera(2).status().component != galera(3).status().component
+    assert galera(wsrep_cluster_state_uuid="a").status().component != galera().status().component
+
+
+def test_a_galera_member_with_an_outdated_list_of_addresses_is_no_split():
+    """The third member joined while the second waited for its snapshot."""
+    second, third = (galera(wsrep_incoming_addresses=addresses).status() for addresses in ("a,b", "a,b,c"))
+    assert second.component == third.component
 
 
 def test_a_mariadb_replica_shares_an_identifier_only_with_its_primary():
