@@ -30,6 +30,8 @@ the primary's responses after it resumes must be received."""
 COMMAND_NOT_FOUND = 127
 """The exit code of a shell for a command that is not found."""
 
+LOGIN_REMEDY = "set `user` and `password_env` or `password_file` under `databases` in the restore plan"
+
 
 class ClientSession(ABC):
     """Runs statements in one client process. It starts with the first statement, and again after an error. One thread

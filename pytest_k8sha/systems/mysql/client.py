@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import _clock
-from pytest_k8sha.databases.client_session import ClientSession
+from pytest_k8sha.databases.client_session import LOGIN_REMEDY, ClientSession
 from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.probes.stores import SqlRefused
 
@@ -107,6 +107,4 @@ class MysqlClient(ClientSession):
     def _describe_failure(self, error: Exception) -> str:
         reason = super()._describe_failure(error)
         reason = next((line for line in reason.splitlines() if line.startswith("ERROR")), reason)
-        if "Access denied" in reason:
-            reason += "; set `user` and `password_env` or `password_file` under `databases` in the restore plan"
-        return reason
+        return f"{reason}; {LOGIN_REMEDY}" if "Access denied" in reason else reason

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.databases.client_session import ClientSession
+from pytest_k8sha.databases.client_session import LOGIN_REMEDY, ClientSession
 from pytest_k8sha.databases.engine import Login
 from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.probes.stores import SqlRefused
@@ -22,6 +22,7 @@ while it waits for a replica (https://www.postgresql.org/docs/current/warm-stand
 CONNECT = r"""
 command -v psql > /dev/null || exit 127
 user=postgres password=$(first_of POSTGRESQL_POSTGRES_PASSWORD POSTGRES_POSTGRES_PASSWORD POSTGRESQL_ADMIN_PASSWORD)
+case $(first_of POSTGRESQL_USERNAME POSTGRESQL_USER POSTGRES_USERNAME POSTGRES_USER) in '' | postgres) password= ;; esac
 if [ -z "$password" ] || [ "${login_user:-postgres}" != postgres ]; then
   user=$(first_of PATRONI_SUPERUSER_USERNAME PGUSER_SUPERUSER POSTGRESQL_USERNAME POSTGRES_USER)
   password=$(first_of PGPASSWORD PATRONI_SUPERUSER_PASSWORD PGPASSWORD_SUPERUSER POSTGRESQL_PASSWORD POSTGRES_PASSWORD)
@@ -34,12 +35,15 @@ unset PGHOSTADDR PGSERVICE PGTARGETSESSIONATTRS
 exec psql --no-psqlrc --no-password --quiet --no-align --tuples-only --field-separator-zero --dbname="$1"
 """
 """A script for `Login.shell`. It starts psql with the credentials of the common images, and prefers the superuser where
-an image also has an application's user. Variables that lead to another server are ignored: a replica may have them to
-copy its primary. The output formats are fixed, so that two servers print the same row identically."""
+an image also has an application's user. Without such a user, Bitnami's image ignores the superuser's own variable.
+Variables that lead to another server are ignored: a replica may have them to copy its primary. The output formats are
+fixed, so that two servers print the same row identically."""
 
 _UNKNOWN_RESULT = re.compile("08|57P|40003|58|XX")
 """SQLSTATE classes after which a statement may still have been committed: lost connection, server shutdown, unknown
 completion, system error and internal error."""
+
+_REJECTED_LOGIN = re.compile('authentication failed|no password supplied|role ".*" does not exist')
 
 _SQLSTATE = re.compile("[0-9A-Z]{5}")
 """psql leaves the SQLSTATE empty after an error of its own, such as a lack of memory. The result is then unknown."""
@@ -78,7 +82,8 @@ class Psql(ClientSession):
         raise SqlRefused(f"{self}: {message} ({state})")
 
     def _describe_failure(self, error: Exception) -> str:
-        return super()._describe_failure(error).rpartition("FATAL:")[2].strip()
+        reason = super()._describe_failure(error).rpartition("FATAL:")[2].strip()
+        return f"{reason}; {LOGIN_REMEDY}" if _REJECTED_LOGIN.search(reason) else reason
 
 
 keep_earlier_names(__name__)

@@ -14,7 +14,7 @@ from pytest_k8sha.databases.engine import Login, Replication
 from pytest_k8sha.probes.stores import SqlRefused
 from pytest_k8sha.systems.cloudnativepg.failover_settings import SYNCHRONOUS, with_settings
 from pytest_k8sha.systems.postgres.database import ENGINE
-from pytest_k8sha.systems.postgres.psql import CONNECT
+from pytest_k8sha.systems.postgres.psql import CONNECT, Psql
 from pytest_k8sha.systems.postgres.session import PostgresSession
 
 CHART = {"POSTGRES_USER": "app", "POSTGRES_PASSWORD": "own", "POSTGRES_POSTGRES_PASSWORD_FILE": "secret"}
@@ -26,6 +26,8 @@ CHART = {"POSTGRES_USER": "app", "POSTGRES_PASSWORD": "own", "POSTGRES_POSTGRES_
         ({}, Login(), "postgres|||"),
         ({"POSTGRES_USER": "app", "POSTGRES_PASSWORD_FILE": "secret"}, Login(), "app|from a $file||"),
         ({**CHART, "POSTGRESQL_PORT_NUMBER": "5433"}, Login(), "postgres|from a $file||5433"),
+        ({**CHART, "POSTGRES_USER": "postgres"}, Login(), "postgres|own||"),
+        ({"POSTGRESQL_PASSWORD": "own", "POSTGRESQL_POSTGRES_PASSWORD": "unused"}, Login(), "postgres|own||"),
         (CHART, Login(user="app", port=6432), "app|own||6432"),
         ({"POSTGRESQL_USERNAME": "app", "POSTGRESQL_PASSWORD": "own"}, Login(), "app|own||"),
         ({"PGUSER_SUPERUSER": "root", "PGPASSWORD_SUPERUSER": "spilo"}, Login(), "root|spilo||"),
@@ -41,6 +43,12 @@ def test_psql_logs_in_to_its_own_server(variables: dict[str, str], login: Login,
     (tmp_path / "psql").chmod(0o755)
     env = {**variables, "PATH": f"{tmp_path}:{os.defpath}"}
     assert _process.run(login.shell(CONNECT, "postgres", ""), env=env, cwd=tmp_path, timeout=60).stdout == expected
+
+
+def test_a_rejected_login_says_how_to_name_another() -> None:
+    error = SqlRefused('psql: error: FATAL:  password authentication failed for user "postgres"')
+    reason = Psql(cast(Any, None), "orders-0", "shop")._describe_failure(error)
+    assert reason.startswith('password authentication failed for user "postgres"; set `user` and `password_env`')
 
 
 def replication(commit: str, names: str, standbys: int, patroni: str | None = "") -> Replication:
