@@ -35,6 +35,9 @@ TIMEOUT = 30.0
 _PROCESSES = 'for file in /proc/[0-9]*/comm; do read -r name < "$file" && echo "$name"; done 2> /dev/null; true'
 """Prints only the names, because a command line may contain a password."""
 
+_Listings = dict[tuple[str, str, str], frozenset[str]]
+"""The process names by namespace, pod and container. Several engines may examine one container."""
+
 
 @dataclass(frozen=True)
 class _Found:
@@ -76,8 +79,9 @@ def discover(
             assigned |= set(map(_key, selected))
             databases += _named_databases(cluster, engines[entry.engine], entry, selected)
     pods = [pod for pod in pods if _key(pod) not in assigned and is_judged(_key(pod)[0], namespaces)]
+    listings: _Listings = {}
     for engine in engines.values():
-        servers = _examine(cluster, engine, pods, None)
+        servers = _examine(cluster, engine, pods, None, listings)
         for namespace in sorted({_key(server.pod)[0] for server in servers}):
             local = [server for server in servers if _key(server.pod)[0] == namespace]
             databases += _databases(cluster, engine, local, None)
@@ -104,16 +108,20 @@ def _login(entry: NamedDatabase | None) -> Login:
 
 def _named_databases(cluster: Cluster, engine: Engine, entry: NamedDatabase, pods: list[Object]) -> list[PodDatabase]:
     """An entry that selects no server becomes a database without members, which no check passes."""
-    databases = _databases(cluster, engine, _examine(cluster, engine, pods, entry), entry)
+    databases = _databases(cluster, engine, _examine(cluster, engine, pods, entry, {}), entry)
     return databases or [(engine.database_class or PodDatabase)(cluster, engine, entry.namespace, entry.name, {})]
 
 
-def _examine(cluster: Cluster, engine: Engine, pods: Sequence[Object], entry: NamedDatabase | None) -> list[_Found]:
+def _examine(
+    cluster: Cluster, engine: Engine, pods: Sequence[Object], entry: NamedDatabase | None, listings: _Listings
+) -> list[_Found]:
     def examine(pod: Object) -> _Found | None:
         candidates = []
         for container in _candidates(engine, pod, entry):
             server = Server(cluster, *_key(pod), container["name"], _login(entry))
-            processes = _processes(server)
+            if (key := (*_key(pod), server.container)) not in listings:
+                listings[key] = _processes(server)
+            processes = listings[key]
             is_server = processes & engine.programs if processes else _has_server_image(engine, container)
             if is_server or (entry and entry.container):
                 candidates.append(_Found(pod, server.container, processes, _status(engine, server)))

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from pydantic import ValidationError
 
 from pytest_k8sha import _process
+from pytest_k8sha.databases import discovery
 from pytest_k8sha.databases.engine import Login
 from pytest_k8sha.databases.named import NamedDatabase
 from pytest_k8sha.errors import Inconclusive
@@ -125,3 +128,12 @@ def test_waiting_for_replicas_is_refused_for_a_product_that_would_ignore_it(worl
     monkeypatch.setattr("pytest_k8sha.databases.named.DATABASE_ENGINES", [world.engine])
     with pytest.raises(ValidationError, match="wait_for_replicas does not apply to Toy"):
         NamedDatabase(engine="toy", namespace="shop", name="a", selector={"app": "a"}, wait_for_replicas=1)
+
+
+def test_the_processes_of_a_container_are_listed_once_for_all_engines(world, monkeypatch):
+    listed = []
+    fork = replace(world.engine, name="Fork", programs=frozenset({"forkd"}))
+    monkeypatch.setattr(discovery, "DATABASE_ENGINES", [fork, world.engine])
+    monkeypatch.setattr(discovery, "_processes", lambda server: listed.append(server.pod) or frozenset({"toyd"}))
+    world.pod("orders-0", primary())
+    assert (members(world.discover()), listed) == ({"Toy shop/orders": ["orders-0"]}, ["orders-0"])
