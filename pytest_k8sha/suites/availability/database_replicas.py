@@ -20,7 +20,7 @@ from pytest_k8sha.databases.services import services_of
 from pytest_k8sha.errors import Inconclusive, K8shaError
 from pytest_k8sha.model import nonce
 from pytest_k8sha.probes.stores import SqlRefused
-from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG
+from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -50,9 +50,10 @@ def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: 
 
 def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: ClusterLock) -> None:
     try:
-        replicas = sorted(set(database.members()) - {primary_of(database)})
+        members, delayed = set(database.members()), delayed_replicas(database)
+        replicas = sorted(members - {primary_of(database), *delayed})
         if not replicas:
-            judge.skip(database, "it has no replica")
+            judge.skip(database, "its replicas are delayed on purpose" if delayed else "it has no replica")
             return
         replica = replicas[-1]
         if lagging := database.lagging(MAX_REPLICATION_LAG):
@@ -67,6 +68,8 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
             lagging = {replica: f"its pod was not ready within {REJOIN_TIMEOUT:g} s"}
         else:
             await_primary(database)
+            if len(database.members()) < len(members):
+                raise Inconclusive(f"{replica} was restarted, and no new pod is known as a member in its place")
             lagging = database.lagging(CATCH_UP_TIMEOUT)
     except K8shaError as error:
         judge.unsure(database, str(error))
@@ -101,8 +104,11 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
     for member, error in errors.items():
         judge.unsure(f"{database}: {member}", error)
     replicas = {member: status for member, status in statuses.items() if not status.primary}
+    if not statuses and not errors:
+        raise Inconclusive("no pod runs its server")
     if not replicas:
-        judge.skip(database, "every member is a primary")
+        if not errors:
+            judge.skip(database, "every member is a primary")
         return
     table = nonce("k8sha").replace("-", "_")
     with database.temporary_tables([table]):

@@ -69,7 +69,8 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
                 continue
             split_brain = _split_brain(database)
             problems = {} if split_brain else database.lagging(MAX_REPLICATION_LAG)
-            replicas = 0 if split_brain else len(database.members()) - 1
+            delayed = delayed_replicas(database)
+            replicas = 0 if split_brain else len(database.members()) - 1 - len(delayed)
         except K8shaError as error:
             judge.unsure(database, str(error))
             continue
@@ -84,13 +85,9 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
             )
             continue
         lagging = [f"{member}: {problem or 'it lags'}" for member, problem in problems.items()]
-        delayed = sorted(database.delayed) if isinstance(database, PodDatabase) else []
+        alone = "every replica is delayed" if delayed else "its leader is its only member"
         observation = "; ".join(
-            [
-                f"{replicas - len(delayed)} replicas received the leader's write"
-                if replicas
-                else "its leader is its only member"
-            ]
+            [f"{replicas} replicas received the leader's write" if replicas else alone]
             + [f"{member} is delayed on purpose, and reports no problem" for member in delayed]
         )
         judge.that(
@@ -102,6 +99,11 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
             "full disk, or paused replay",
             code="replication-lag" if replicas else "no-replica",
         )
+
+
+def delayed_replicas(database: Database) -> list[str]:
+    """Returns the replicas that are configured to apply writes late, so that no test write can be seen on them."""
+    return sorted(database.delayed) if isinstance(database, PodDatabase) else []
 
 
 def _split_brain(database: Database) -> str:

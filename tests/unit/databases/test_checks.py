@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.databases import faults, pod_database
+from pytest_k8sha.databases.named import NamedDatabase
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes.traffic_thresholds import DEFAULTS
 from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
@@ -44,6 +46,46 @@ def test_a_delayed_replica_is_judged_by_what_it_reports(world, monkeypatch):
     assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["replication-lag"])
     monkeypatch.setattr(fakes._Session, "replication_problem", lambda _: "")
     assert run(database_replication.check_replication, world) == (Verdict.PASSED, [])
+
+
+def test_a_delayed_replica_alone_does_not_show_that_writes_arrive(world, monkeypatch):
+    world.servers["orders-1"] = replica(delayed=True)
+    monkeypatch.setattr(fakes._Session, "replication_problem", lambda _: "")
+    assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["no-replica"])
+
+
+def restart(world, monkeypatch, effect=lambda: None):
+    """Returns the verdict of the restart of a replica, and the pods that were deleted."""
+    judge, deleted = Judge(), []
+    monkeypatch.setattr(database_replicas, "CATCH_UP_TIMEOUT", 0.1)
+    monkeypatch.setattr(database_replicas, "pod_fault_spec", lambda *arguments, **_: deleted.extend(arguments[3]))
+    monkeypatch.setattr(database_replicas, "PodsEngine", lambda _: None)
+    monkeypatch.setattr(database_replicas, "Experiment", lambda *_, **__: SimpleNamespace(run=effect))
+    entry = NamedDatabase.model_construct(engine="Toy", namespace="shop", name="orders", selector={"app": "orders"})
+    database_replicas._restart_replica(world.cluster, world.discover(entry)[0], judge, None)
+    return judge.conclude()[0], deleted
+
+
+def test_the_restarted_replica_is_not_a_delayed_one(world, monkeypatch):
+    world.pod("orders-2", replica(delayed=True))
+    monkeypatch.setattr(fakes._Session, "replication_problem", lambda _: "")
+    assert restart(world, monkeypatch) == (Verdict.PASSED, ["orders-1"])
+
+
+def test_a_restarted_replica_that_is_no_member_any_more_does_not_pass(world, monkeypatch):
+    def rename():
+        world.objects["Pod"].pop()
+        world.pod("orders-x7k2p", replica())
+        world.servers["orders-x7k2p"].replicates = False
+
+    assert restart(world, monkeypatch, rename) == (Verdict.INCONCLUSIVE, ["orders-1"])
+
+
+def test_a_database_without_members_is_not_one_of_primaries_only(world):
+    judge = Judge()
+    empty = pod_database.PodDatabase(world.cluster, world.engine, "shop", "misspelt", {})
+    database_replicas.check_read_only_replicas([*world.discover(), empty], judge)
+    assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
 def test_a_ready_replica_that_cannot_be_asked_is_inconclusive(world):
