@@ -158,7 +158,8 @@ def _start(
 ) -> _Case | None:
     """Starts the writes to a volume. Returns None after reporting a volume that no other node can mount."""
     _, name, node = where
-    if cluster.resource(_STORAGE, "StorageClass").get(name)["provisioner"] == "kubernetes.io/no-provisioner":
+    storage_class = cluster.resource(_STORAGE, "StorageClass").find(name)  # static volumes need only a name
+    if storage_class is None or storage_class["provisioner"] == "kubernetes.io/no-provisioner":
         raise NotEvaluated("it has no provisioner, so the trial cannot get a volume of its own")
     with ExitStack() as stack:
         store = stack.enter_context(volume_store(cluster, *where))

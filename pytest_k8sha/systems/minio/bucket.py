@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -24,7 +25,8 @@ if TYPE_CHECKING:
 
 UNDO_NAME = "minio-bucket"
 _BATCH, _MAX_ERRORS = 200, 3
-_MISSING = "does not exist"
+_MISSING = re.compile(r"(Object|Bucket `[^`]*`|The specified (key|bucket)) does not exist")
+"""The error for an unknown access key also says "does not exist"."""
 
 
 class Bucket:
@@ -67,7 +69,7 @@ class Bucket:
         self._minio.client(self._host).require("--version")
 
     def is_missing_on(self, server: str) -> bool:
-        return _MISSING in self._minio.client(server).run("ls", self.path).stderr
+        return bool(_MISSING.search(self._minio.client(server).run("ls", self.path).stderr))
 
     def _cat(self, client: Client, pending: list[int], timeout: float) -> tuple[list[Record], str]:
         """Gives up after a few errors, because each takes the client several retries."""
@@ -78,7 +80,7 @@ class Bucket:
             lines = done.stdout.split("\n")[:-1]  # `mc cat` prints the objects in order, and ends at the first error
             records += [Record(seq, line.encode()) for seq, line in zip(batch, lines, strict=False)]
             del pending[: len(lines) + 1 if done.code else len(batch)]
-            if done.code and _MISSING not in done.stderr:
+            if done.code and not _MISSING.search(done.stderr):
                 errors.append(done.stderr or f"`mc cat` exited with code {done.code}")
         return records, errors[-1] if errors else ""
 
@@ -109,7 +111,7 @@ def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:
             if needs_all_servers and minio.layout.unhealthy:
                 return f"{minio}: {minio.layout.unhealthy[0]}"
             done = minio.client(minio.contact).run("rb", "--force", f"{ALIAS}/{details['bucket']}")
-            problems += [done.stderr] if done.code and _MISSING not in done.stderr else []
+            problems += [done.stderr] if done.code and not _MISSING.search(done.stderr) else []
         return "; ".join(problems)
 
     wait = partial(eventually, what=f"bucket {details['bucket']} is removed", timeout=60, interval=2, accept="".__eq__)

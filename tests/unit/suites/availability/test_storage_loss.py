@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes import volume_store
 from pytest_k8sha.probes.writes import Record
-from pytest_k8sha.suites.availability.volume_node_loss import can_mount, describe_steps
+from pytest_k8sha.suites.availability.volume_node_loss import can_mount, describe_steps, lose_node
 
 
 def test_a_line_that_a_power_loss_cut_off_is_not_a_record() -> None:
@@ -40,3 +44,15 @@ def test_the_result_says_how_the_volume_was_released(
 ) -> None:
     """A taint for another class is not attributed to a volume that was already free."""
     assert describe_steps("worker", 50.0, tainted_after, is_held=is_held).endswith(ending)
+
+
+def test_a_class_that_is_only_a_name_is_skipped(tmp_path: Path) -> None:
+    """Static volumes often have ``storageClassName: manual`` without a StorageClass."""
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    objects = {"Node": [{"metadata": {"name": name}, "spec": {}, "status": status} for name in "ab"], "Pod": []}
+    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind], find={}.get))
+    judge = Judge()
+    lose_node(cluster, judge, "run", ["manual"], 180, tmp_path)
+    assert [(finding.verdict, finding.subject) for finding in judge.findings] == [
+        (Verdict.NOT_EVALUATED, "StorageClass manual")
+    ]

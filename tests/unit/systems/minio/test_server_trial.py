@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import os
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from pytest_k8sha import _process
+from pytest_k8sha.kube.execute import Executed
 from pytest_k8sha.systems.minio import client
+from pytest_k8sha.systems.minio.bucket import Bucket
 from pytest_k8sha.systems.minio.discovery import api_port, server_container
 from pytest_k8sha.systems.minio.layout import Layout
 from pytest_k8sha.workloads.pod_access import route_to, temporary_volume
@@ -144,3 +147,19 @@ def test_the_script_ends_with_the_client_or_at_its_limit(program: str, limit: st
     command = ["sh", "-c", client.SCRIPT, "sh", "http://127.0.0.1:9000", limit, "", "ls"]
     done = _process.run(command, timeout=90, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, check=False)
     assert done.code == code
+
+
+@pytest.mark.parametrize(
+    ("error", "is_missing"),
+    [
+        ("Unable to read from `k8sha/b/1`. Object does not exist.", True),
+        ("Unable to list folder. Bucket `b` does not exist.", True),
+        ("Unable to read from `k8sha/b/1`. The Access Key Id you provided does not exist in our records.", False),
+    ],
+)
+def test_a_refused_login_is_not_a_lost_object(error: str, *, is_missing: bool) -> None:
+    failing = SimpleNamespace(run=lambda *_, **__: Executed(1, "", error))
+    minio: Any = SimpleNamespace(layout=layout(4, 1, 2), client=lambda _: failing)
+    bucket = Bucket(minio, ["m-0"], "", 5)
+    assert bucket.download([1]) == ([], "" if is_missing else error)
+    assert bucket.is_missing_on("m-1") is is_missing
