@@ -150,6 +150,21 @@ def test_a_named_channel_makes_mariadb_a_replica(trials: Trials) -> None:
     )
 
 
+def test_a_delayed_replica_is_no_fault(trials: Trials) -> None:
+    found, judge = database(trials, REPLICAS), Judge(rule="AVL-DBS-001")
+
+    def delay(seconds: int) -> None:
+        query(
+            found, "orders-2", "STOP REPLICA", f"CHANGE REPLICATION SOURCE TO SOURCE_DELAY={seconds}", "START REPLICA"
+        )
+
+    delay(3600)
+    database_replication.follow(judge, [database(trials, REPLICAS)])
+    delay(0)
+    assert verdict(judge.findings) == "passed", told(judge.findings)
+    assert "orders-2 is delayed on purpose" in told(judge.findings)
+
+
 def test_the_remedy_for_lost_writes_makes_replication_semi_synchronous(trials: Trials) -> None:
     found = database(trials, REPLICAS)
     assert (found.replication().mode, found.is_synchronous()) == ("asynchronous replication", False)

@@ -150,6 +150,16 @@ class TestFaults:
         assert "orders-1: it has not received a new write: replay is paused" in told(judge.findings)
         assert found.lagging(30) == {}
 
+    def test_a_delayed_replica_is_no_fault(self, trials: Trials) -> None:
+        judge = Judge(rule="AVL-DBS-001")
+        with database(trials, STREAMING).sql("orders-2") as sql:
+            sql("ALTER SYSTEM SET recovery_min_apply_delay = '1h'")
+            sql("SELECT pg_reload_conf()")
+        eventually(lambda: database(trials, STREAMING).delayed, what="the delay is in effect", timeout=30)
+        database_replication.follow(judge, [database(trials, STREAMING)])
+        assert verdict(judge.findings) == "passed", told(judge.findings)
+        assert "orders-2 is delayed on purpose" in told(judge.findings)
+
 
 class TestMisconfigurations:
     @pytest.fixture(scope="class")

@@ -84,7 +84,14 @@ class State:
                 "of the replicas"
             )
         primary = not self.is_read_only and not writable and not self._quorum_problem()
-        return Status(primary, frozenset(identifiers - {""}), writable_replica=writable, component=self._component())
+        delayed = not primary and any(channel.get("sql_delay", "0") != "0" for channel in self.channels)
+        return Status(
+            primary,
+            frozenset(identifiers - {""}),
+            writable_replica=writable,
+            component=self._component(),
+            delayed=delayed,
+        )
 
     def _why_replica(self) -> str:
         """Returns why a write on this server would be an errant transaction.
@@ -145,7 +152,7 @@ class State:
         for name in ("replicate_do_db", "replicate_do_table", "replicate_wild_do_table"):
             if channel.get(name):
                 raise Inconclusive(f"a replica does not apply the test writes, because of {name}={channel[name]}")
-        return f"it is delayed by {channel['sql_delay']} s" if channel.get("sql_delay", "0") != "0" else ""
+        return ""
 
     def replication(self) -> Replication:
         if self.is_galera:

@@ -21,6 +21,11 @@ TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
 """The current timeline, as eight hexadecimal digits. Each promotion starts a higher one, and a server writes to only
 one."""
 
+_STATUS = """
+SELECT pg_is_in_recovery(), system_identifier, current_setting('recovery_min_apply_delay', true)
+FROM pg_control_system()
+"""
+
 _REPLICATION = """
 SELECT current_setting('synchronous_commit'), current_setting('synchronous_standby_names'),
 (SELECT count(*) FROM pg_stat_replication WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum'))
@@ -41,6 +46,7 @@ current_setting('recovery_min_apply_delay', true)
 """
 
 _WAITS_FOR_REPLICA = frozenset({"on", "remote_write", "remote_apply"})
+_NO_DELAY = frozenset({"", "0"})
 _FALSE = frozenset({"false", "off", "no", "0"})
 
 
@@ -56,10 +62,9 @@ class PostgresSession:
         return cls(Psql(client, server.pod, server.namespace, container=server.container, timeout=timeout, login=login))
 
     def status(self) -> Status:
-        [(in_recovery, identifier)] = self._sql(
-            "SELECT pg_is_in_recovery(), system_identifier FROM pg_control_system()"
-        )
-        return Status(primary=in_recovery == "f", identifiers=frozenset({identifier}))
+        [(in_recovery, identifier, delay)] = self._sql(_STATUS)
+        primary = in_recovery == "f"
+        return Status(primary, frozenset({identifier}), delayed=not primary and delay not in _NO_DELAY)
 
     def replication(self) -> Replication:
         [(commit, names, standbys)] = self._sql(_REPLICATION)
@@ -107,8 +112,7 @@ class PostgresSession:
                 f"it is not streaming from the primary, and has replayed up to {replayed}; its log says why, such as a "
                 "wrong primary_conninfo, or WAL that the primary has removed"
             )
-        delayed = f" (recovery_min_apply_delay = {delay})" if delay not in {"", "0"} else ""
-        return f"it has replayed up to {replayed}, and received up to {received}{delayed}"
+        return f"it has replayed up to {replayed}, and received up to {received}" if delay in _NO_DELAY else ""
 
     def close(self) -> None:
         self._sql.close()
