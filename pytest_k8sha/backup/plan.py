@@ -27,7 +27,7 @@ BUMP = 1_000_000_000
 """The number of revisions that a restore skips. At 1,500 changes per second, a cluster takes a week to use them
 (https://etcd.io/docs/v3.6/op-guide/recovery/#restoring-with-revision-bump)."""
 
-_SIZE = "[1-9][0-9]*[MGT]i?"
+_SIZE = r"[1-9][0-9]*(\.[0-9]+)?[MGT]i?"
 
 
 class Objectives(Part):

@@ -8,6 +8,7 @@ from pytest_k8sha.chaos.engines.nodes import NodesEngine, node_fault_spec
 from pytest_k8sha.chaos.engines.partition import PartitionEngine, provider_partitions
 from pytest_k8sha.chaos.engines.pods import PodsEngine
 from pytest_k8sha.chaos.faults import pod_fault_spec
+from pytest_k8sha.chaos.preflight import runs
 from pytest_k8sha.chaos.spec import OtherSide
 from pytest_k8sha.databases.pod_database import PodDatabase
 from pytest_k8sha.errors import NotEvaluated
@@ -32,7 +33,7 @@ DESCRIPTIONS = {
     FROM_REPLICAS: "was partitioned from its replicas",
     FROM_API: "was partitioned from the API server",
     FROM_BOTH: "was partitioned from its replicas and the API server",
-    WITH_NODE: "and its node were partitioned from its replicas and the API server",
+    WITH_NODE: "and its node were partitioned from the other nodes' pods and the API server",
 }
 """Describes each fault in messages."""
 
@@ -69,13 +70,21 @@ def experiments(
         prove_within=PROVE_WITHIN,
         recover_within=recover_within,
     )
-    steps: list[tuple[ExperimentSpec, ChaosEngine]] = [(spec, PartitionEngine(cluster))]
-    if fault == WITH_NODE:
-        if CONTROL_PLANE in labels_of(cluster.resource("v1", "Node").get(node)):
-            raise NotEvaluated(f"its primary runs on the control plane node {node}")
-        provider_partitions(cluster)
-        steps.append((node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)))
-    return steps
+    if fault != WITH_NODE:
+        return [(spec, PartitionEngine(cluster))]
+    if CONTROL_PLANE in labels_of(cluster.resource("v1", "Node").get(node)):
+        raise NotEvaluated(f"its primary runs on the control plane node {node}")
+    provider_partitions(cluster)
+    # An operator that still reaches the primary does not replace it, even if its node is NotReady.
+    remote = [
+        pod
+        for pod in cluster.resource("v1", "Pod").list()
+        if runs(pod) and pod["spec"].get("nodeName") != node and not pod["spec"].get("hostNetwork")
+    ]
+    return [
+        (spec, PartitionEngine(cluster, remote=remote)),
+        (node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)),
+    ]
 
 
 def container_fault(database: Database, primary: str, fault: str, recover_within: float) -> ExperimentSpec:

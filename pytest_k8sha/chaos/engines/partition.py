@@ -99,11 +99,13 @@ def api_endpoints(cluster: Cluster) -> list[Address]:
 
 
 class PartitionEngine:
-    """Runs the action ``partition`` on pods (see `pytest_k8sha.chaos.engine`)."""
+    """Runs the action ``partition`` on pods (see `pytest_k8sha.chaos.engine`). The targets also lose their
+    connections to the pods ``remote``, which get no fault themselves."""
 
     name = "partition"
 
-    def __init__(self, cluster: Cluster, partitioner: Partitioner | None = None) -> None:
+    def __init__(self, cluster: Cluster, partitioner: Partitioner | None = None, remote: Sequence[Object] = ()) -> None:
+        self._remote = [address for pod in remote for address in _pod_addresses(pod)]
         self._cluster, self._pods_engine = cluster, PodsEngine(cluster)
         self._partitioner = partitioner or partitioner_of(cluster)
         self._cuts: list[_Cut] = []
@@ -138,7 +140,7 @@ class PartitionEngine:
                     "effect of one cannot be measured",
                     value=", ".join(map(str, [*addresses, *api])),
                 )
-        blocked = [*addresses, *self._service_addresses(peers), *api]
+        blocked = list(dict.fromkeys([*addresses, *self._remote, *self._service_addresses(peers), *api]))
         for cut in cuts:
             self._cuts.append(cut)
             self._partitioner.partition(cut.pod, blocked)
