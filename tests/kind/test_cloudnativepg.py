@@ -176,7 +176,7 @@ class TestBackups:
     def archive(cls, cluster: Cluster) -> Iterator[None]:
         postgres, minio = database_trials.image("postgres", "barman"), database_trials.image("minio", "image")
         with deployed(cluster, [ARCHIVE], postgres=postgres, minio=minio):
-            serving_rig.whole(cluster, [str(ARCHIVE.name)])
+            cluster.wait(cluster.get("deployment/minio", str(ARCHIVE.name)))
             yield
 
     @staticmethod
