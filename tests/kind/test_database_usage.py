@@ -54,8 +54,8 @@ def test_one_line_passes_with_failover_and_fails_without(home: Home, images: Ima
     (home.work / "test_database.py").write_text(TEST)
     command = [sys.executable, "-m", "pytest", "-v", "--k8sha-cluster", images.order("east", nodes=3)]
     done = _process.run(command, env=home.env, cwd=home.work, timeout=600, check=False)
-    assert "[use-patroni] PASSED" in done.stdout, done.stdout
-    assert "[use-streaming] FAILED" in done.stdout, done.stdout
+    assert "use-patroni] PASSED" in done.stdout, done.stdout
+    assert "use-streaming] FAILED" in done.stdout, done.stdout
     assert "it has no automatic failover" in done.stdout
 
 
