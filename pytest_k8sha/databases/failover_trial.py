@@ -105,9 +105,12 @@ class Case:
         return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(demand))
 
     def steady(self) -> Observation:
-        """Whether writes are as durable as before the fault. A replica that has just rejoined may replicate
-        asynchronously at first."""
+        """Whether writes are as durable as before the fault, and the database can fail over again. A member whose pod
+        is ready may not have rejoined yet, or may replicate asynchronously at first."""
         try:
+            could_fail_over = self.replication is not None and self.replication.failover
+            if could_fail_over and isinstance(self.system, PodDatabase) and self.system.replication().failover is False:
+                return Observation(holds=False, seen=f"{self} cannot fail over, but could before the fault")
             durable = not self.guarded or self.system.is_synchronous()
         except K8shaError as error:
             # A split brain that outlasts the fault does not end by itself. The verdict reports it.

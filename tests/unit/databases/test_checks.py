@@ -9,6 +9,7 @@ import pytest
 
 from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.databases import faults, pod_database
+from pytest_k8sha.databases.failover_trial import Case
 from pytest_k8sha.databases.named import NamedDatabase
 from pytest_k8sha.model import Verdict
 from pytest_k8sha.probes.traffic_thresholds import DEFAULTS
@@ -167,3 +168,15 @@ def test_no_trial_writes_to_a_replica_that_would_accept_it(world, tmp_path):
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_trial_ends_only_when_the_database_can_fail_over_again(world):
+    """Otherwise the next trial would report a group that is one member short as having no failover."""
+    world.pod("orders-0", primary("a"))
+    world.pod("orders-1", replica("a"))
+    [database], before = world.discover(), replace(world.replication, failover=True)
+    case = Case(database, None, faults.KILL, guarded=False, replication=before)
+    world.replication = replace(before, failover=False)
+    assert case.steady().holds is False
+    world.replication = before
+    assert case.steady().holds is True
