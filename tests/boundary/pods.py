@@ -96,9 +96,9 @@ def watched() -> Iterator[None]:
 
     admit, write = Guard.admit, Forward.write
 
-    def admitted(self: Guard, method: str, path: str, query: Any, body: Any) -> Any:
+    def admitted(self: Guard, method: str, path: str, query: Any, body: Any, *rest: Any) -> Any:
         inspect(method, path, query, body)
-        return admit(self, method, path, query, body)
+        return admit(self, method, path, query, body, *rest)
 
     def written(self: Forward, lane: int, data: bytes) -> None:
         overhear(data)
