@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.etcd import Etcd
+from pytest_k8sha.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.kube.objects import group_of, name_of, owner_of
 from pytest_k8sha.model import Impact
 from pytest_k8sha.providers.local import nodes
@@ -53,6 +53,8 @@ _OPTIONAL = (
     "replicationcontrollers",
     *(f"{plural}.storage.k8s.io" for plural in ("storageclasses", "csinodes", "csidrivers")),
 )
+_SOCKET = "etcd:1"
+"""etcd listens on this socket in its private working folder, because writes cost much more CPU on its TLS port."""
 
 
 class _LiveStore(Store):
@@ -81,12 +83,19 @@ def start(source: Source, journal: Journal) -> Iterator[tuple[Placement, Faults]
             "audit": "none",
             "leader_elect": False,
             "admission_off": ("ResourceQuota", *disabled),
-            "apiserver_args": ("enable-priority-and-fairness=false", "max-mutating-requests-inflight=0"),
+            "etcd_args": (f"listen-client-urls=unix://{_SOCKET}", f"advertise-client-urls=unix://{_SOCKET}"),
+            "apiserver_args": (
+                "enable-priority-and-fairness=false",
+                "max-mutating-requests-inflight=0",
+                f"etcd-servers=unix://{_SOCKET}",
+                *(f"etcd-{name}=" for name in ("cafile", "certfile", "keyfile")),
+            ),
             "controller_manager_args": ("controllers=disruption,serviceaccount",),
         }
     )
     with control_plane.temporary(journal, lambda r: control_plane.start(r, snapshot.version, options)) as state:
-        etcd, faults = Etcd(provider.etcd(state), Impact.DISRUPT), provider.faults(state)
+        etcd = Etcd(EtcdAccess((f"unix://{state.place}/logs/{_SOCKET}",)), Impact.DISRUPT)
+        faults = provider.faults(state)
         client = nodes.connect(Path(state.kubeconfig), Path(state.place) / "config")
         placement, store = Placement(source, client, _LiveStore(etcd)), Store(etcd)
         with etcd.keep_alive(0, timeout=TIMEOUT):
