@@ -40,16 +40,10 @@ _REQUIRED = (
     "statefulsets.apps",
     "poddisruptionbudgets.policy",
 )
-_ADMISSION_PLUGINS = {
-    "serviceaccounts": "ServiceAccount",
-    "limitranges": "LimitRanger",
-    "priorityclasses.scheduling.k8s.io": "Priority",
-    "runtimeclasses.node.k8s.io": "RuntimeClass",
-}
-"""Each plugin is disabled if its objects could not be read, so that it does not report them as missing."""
 _OPTIONAL = (
     POLICIES,
     BINDINGS,
+    "limitranges",
     "replicationcontrollers",
     *(f"{plural}.storage.k8s.io" for plural in ("storageclasses", "csinodes", "csidrivers")),
 )
@@ -76,7 +70,7 @@ def start(source: Source, journal: Journal) -> Iterator[tuple[Placement, Faults]
             f"{', '.join(unread)} could not be read ({snapshot.unread[unread[0]]})",
             remedy="grant the role that `k8sha rbac` prints",
         )
-    disabled = [plugin for resource, plugin in _ADMISSION_PLUGINS.items() if resource in snapshot.unread]
+    disabled = [plugin for resource, plugin in control_plane.ADMISSION_PLUGINS.items() if resource in snapshot.unread]
     options = LocalOptions.model_validate(
         {
             "nodes": 0,
@@ -118,6 +112,6 @@ def _load(store: Store, snapshot: ClusterSnapshot) -> None:
     kinds = {(group_of(reference), reference.get("kind")) for reference in references}
     crds = [crd for crd in snapshot[DEFINITIONS] if (crd["spec"]["group"], crd["spec"]["names"]["kind"]) in kinds]
     store.put(DEFINITIONS, crds)
-    for resource in (*_REQUIRED, *_ADMISSION_PLUGINS, *_OPTIONAL, *map(name_of, crds)):
+    for resource in (*_REQUIRED, *control_plane.ADMISSION_PLUGINS, *_OPTIONAL, *map(name_of, crds)):
         store.put(resource, snapshot[resource])
     store.put("nodes", map(stripped_objects.node, snapshot["nodes"]))

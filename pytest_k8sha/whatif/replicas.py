@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
 
+_FARGATE = "fargate-scheduler"
+
 
 @dataclass(eq=False)
 class Replica:
@@ -70,11 +72,15 @@ class Replica:
 
     @cached_property
     def belongs_to_node(self) -> bool:
-        """Whether it never moves to another existing node. Fargate creates a node for each pod."""
-        if self.controller == "Node" or "DaemonSet" in self.controller:
-            return True
-        is_agent = self.has_operator and operators.is_node_agent(owner_of(self.pod))
-        return is_agent or self.pod["spec"].get("schedulerName") == "fargate-scheduler"
+        """Whether it never moves to another existing node."""
+        return self.controller == "Node" or "DaemonSet" in self.controller or bool(self.skip_reason)
+
+    @property
+    def skip_reason(self) -> str:
+        """Why it is not rehearsed, although a real drain evicts it."""
+        if self.has_operator and operators.is_node_agent(owner_of(self.pod)):
+            return f"their operator decides when the pods of {self.controller} objects may leave a node"
+        return "Fargate creates a node for each pod" if self.pod["spec"].get("schedulerName") == _FARGATE else ""
 
     @property
     def revision(self) -> str:

@@ -155,3 +155,11 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
     if _k8sha.options.whatif is None and cluster.state.provider != "twin":
         raise NotEvaluated("no rehearsal on a copy was requested", remedy="run `k8sha whatif`, or add --k8sha-whatif")
     return _k8sha.options.whatif or WhatIf()
+
+
+@pytest.fixture(scope="session")
+def _copy_binaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> None:  # noqa: ARG001 - it opts in
+    from pytest_k8sha.providers.twin import installation
+
+    with _k8sha.progress.during("installing the control plane for the copy"):
+        installation.install(cluster.client.get("/version")["gitVersion"], _k8sha.progress)

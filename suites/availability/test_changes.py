@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="module")
-def rehearsal(cluster: Cluster, whatif: WhatIf) -> Rehearsal:
+def rehearsal(cluster: Cluster, whatif: WhatIf, _copy_binaries: None) -> Rehearsal:
     return rehearsed_changes.rehearse(cluster, whatif)
 
 

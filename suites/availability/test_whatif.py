@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha import Cluster
-    from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
 
 
@@ -25,7 +24,7 @@ def sweeps() -> Iterator[rehearsed_losses.Sweeps]:
 
 
 @pytest.fixture
-def sweep(cluster: Cluster, whatif: WhatIf, sweeps: rehearsed_losses.Sweeps) -> Sweep:  # noqa: ARG001 - it opts in
+def sweep(cluster: Cluster, _copy_binaries: None, sweeps: rehearsed_losses.Sweeps) -> Sweep:
     return sweeps.of(cluster)
 
 

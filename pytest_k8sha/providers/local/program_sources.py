@@ -43,6 +43,7 @@ class ProgramSources:
     versions: Versions
     progress: Progress
     _compiling: threading.Lock = field(default_factory=threading.Lock)
+    builds: bool = True
 
     def of(self, family: Family, notes: list[str]) -> list[ProgramSource]:
         """Returns the sources available on this machine, in order. Adds to ``notes`` why any other is unavailable."""
@@ -60,8 +61,9 @@ class ProgramSources:
             sources.append(ProgramSource(conda.CHANNEL, plan, lambda family: self._install(client, family)))
         elif family.package:
             notes.append(f"none of {', '.join(conda.CLIENTS)} is available to install it from {conda.CHANNEL}")
-        tool = build.go()
-        if tool:
+        if not self.builds:
+            return sources
+        if tool := build.go():
             plan = f"built with go ({family.version}), which takes about {span(build.SECONDS[family.name])}"
             sources.append(ProgramSource("go build", plan, lambda family: self._build(tool, family)))
         else:

@@ -50,7 +50,7 @@ class InstalledProgram:
 @dataclass
 class Finder:
     """Finds the binaries for one Kubernetes version. Unless ``exact`` is set, an older version is accepted if it is
-    available sooner. ``store`` defines the accepted etcd versions."""
+    available sooner. ``store`` defines the accepted etcd versions. Without ``builds``, nothing is compiled."""
 
     settings: Settings
     kubernetes: str
@@ -58,10 +58,11 @@ class Finder:
     progress: Progress = print
     store: Family = STORE
     notes: dict[str, list[str]] = field(default_factory=dict)
+    builds: bool = True
 
     def __post_init__(self) -> None:
         self._versions = Versions(self.settings.cache / "versions.json")
-        self.ways = ProgramSources(self.settings, self._versions, self.progress)
+        self.ways = ProgramSources(self.settings, self._versions, self.progress, builds=self.builds)
         servers = replace(KUBERNETES, version=self.kubernetes, exact=self.exact)
         # KWOK comes first: no package has it, so its build should start early, in parallel with the rest.
         self.families = (NODES, servers, self.store)
@@ -94,6 +95,11 @@ class Finder:
     def get(self, name: str) -> InstalledProgram:
         """One program, whatever the others are."""
         return self.look(name) or self._install(self.family(name).only(name))[name]
+
+    def ensure(self, family: Family) -> None:
+        """Installs the family unless it is on this machine. Raises `ProgramUnavailable` and `ChecksumMismatch`."""
+        if len(self.here(family)) < len(family.programs):
+            self._install(family)
 
     def look(self, name: str) -> InstalledProgram | None:
         """The program if it is on this machine; nothing is downloaded or built."""

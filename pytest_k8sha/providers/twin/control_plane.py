@@ -22,6 +22,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.providers.base import ClusterState
     from pytest_k8sha.safety.journal import Journal
 
+ADMISSION_PLUGINS = {
+    "serviceaccounts": "ServiceAccount",
+    "priorityclasses.scheduling.k8s.io": "Priority",
+    "runtimeclasses.node.k8s.io": "RuntimeClass",
+}
+"""Each plugin is disabled if its objects could not be read, so that it does not report them as missing."""
 _NOWHERE = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "/dev/null/no-egress-from-a-copy"}}}
 _EGRESS = {
     "apiVersion": "apiserver.k8s.io/v1beta1",

@@ -8,16 +8,11 @@ from pydantic import BaseModel, Field
 
 from pytest_k8sha.providers.local.commands import SERVICE_RANGE
 from pytest_k8sha.providers.local.options import LocalOptions
+from pytest_k8sha.providers.twin.control_plane import ADMISSION_PLUGINS
 
 if TYPE_CHECKING:
     from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
 
-_ADMISSION_PLUGINS = {
-    "serviceaccounts": "ServiceAccount",
-    "priorityclasses.scheduling.k8s.io": "Priority",
-    "runtimeclasses.node.k8s.io": "RuntimeClass",
-}
-"""Each plugin would reject pods if its objects could not be read."""
 _NODES_PER_SECOND = 5
 """Lengthens the timeout and the grace period of a large twin, which limits its heartbeats to about 25 a second."""
 
@@ -32,7 +27,7 @@ class TwinOptions(BaseModel):
     kubernetes: str = Field(
         default="",
         pattern=r"^(v?1\.\d+\.\d+)?$",
-        description="Kubernetes version; empty means the installed version that is closest to the source's",
+        description="Kubernetes version; empty means the source's minor version, or the closest installed one",
     )
     node_grace: int = Field(
         default=10,
@@ -56,7 +51,7 @@ class TwinOptions(BaseModel):
                 "node_grace": self.node_grace if "node_grace" in self.model_fields_set else min(600, max(20, size)),
                 "start_timeout": min(3600, self.start_timeout + size),
                 "leader_elect": False,
-                "admission_off": [name for resource, name in _ADMISSION_PLUGINS.items() if resource in snapshot.unread],
+                "admission_off": [name for resource, name in ADMISSION_PLUGINS.items() if resource in snapshot.unread],
                 "apiserver_args": [f"service-cluster-ip-range={SERVICE_RANGE},fd00:10:96::/112"] if has_ipv6 else [],
                 "controller_manager_args": [controllers.flag(snapshot)],
             }

@@ -73,12 +73,14 @@ class TwinProvider(LocalProvider):
         return bool(state.details["source"] == _source_id(argument, options))
 
     def create(self, request: Request) -> ClusterState:
-        from pytest_k8sha.providers.twin import snapshot_file
+        from pytest_k8sha.providers.twin import installation, snapshot_file
 
         options = request.options
         assert isinstance(options, TwinOptions)  # noqa: S101 - the registry pairs provider and options
         source = _source_id(request.argument, options)
         snapshot = snapshot_file.load(Path(options.snapshot)) if options.snapshot else _read(request, options)
+        if not options.kubernetes:
+            installation.install(snapshot.version, request.progress)
         state = _create(request, snapshot, options, source)
         state.details["source_facts"] = _source_facts(snapshot, request.argument, options)
         state.save()

@@ -105,8 +105,10 @@ def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces:
         raise NotEvaluated("no workload has a ready pod")
     findings.report(judge, list(map(sweep.run, selected)), source.ready, namespaces)
     judge.measure("trials", sweep.trials - earlier_trials, f"for {len(selected)} scenarios")
-    workloads = {r.workload for r in source.replicas if r.workload and (not namespaces or r.namespace in namespaces)}
-    for workload in sorted(workloads - source.ready.keys()):
+    replicas = [replica for replica in source.replicas if not namespaces or replica.namespace in namespaces]
+    for workload in sorted({replica.workload for replica in replicas if replica.workload} - source.ready.keys()):
         judge.skip(workload, "it has no ready pod before any fault")
+    for namespace, reason in sorted({(r.namespace, r.skip_reason) for r in replicas if r.skip_reason}):
+        judge.skip(f"some pods in namespace {namespace}", reason)
     for gap in gaps(source.snapshot):
         judge.skip("the copy", gap)

@@ -48,7 +48,7 @@ class Case:
         if kind.endswith("Set"):
             owners = [add("apps/v1", kind, name, self.name, spec=declared)]
         else:
-            api_version = "v1" if kind == "Node" else "example.com/v1"
+            api_version = {"Node": "v1", "InstanceManager": "longhorn.io/v1beta2"}.get(kind, "example.com/v1")
             owners = [{"apiVersion": api_version, "kind": kind, "name": name, "uid": self.name, "controller": True}]
         for index, node in enumerate(nodes):
             placed = {**spec, "nodeName": f"{self.name}-{node}"} | (self.volume(index, node) if zonal else {})
@@ -139,6 +139,14 @@ SNAPSHOT["pods"][-3]["status"] = {"phase": "Running"}
 Case("outdated").run([0, 1, 2], kind="StatefulSet")
 SNAPSHOT["statefulsets.apps"][-1]["status"] = {"updateRevision": "next"}
 SNAPSHOT["statefulsets.apps"][-1]["spec"]["template"]["spec"]["serviceAccountName"] = "absent"
+Case("gke").run([0], schedulerName="gke.io/optimize-utilization-scheduler")
+Case("fargate").run([0], schedulerName="fargate-scheduler")
+Case("agents").run([0, 1, 2], kind="InstanceManager").budget(minAvailable=3)
+Case("reserved", "ab").run([0], cpu="3").run([1], "placeholder", cpu="3", priorityClassName="spare", priority=-1)
+add("scheduling.k8s.io/v1", "PriorityClass", "spare", value=-1)
+Case("kafka").run([0, 1, 2]).budget(minAvailable=3)
+KAFKA = {"apiVersion": "kafka.strimzi.io/v1beta2", "kind": "Kafka", "name": "app", "uid": "kafka", "controller": True}
+SNAPSHOT["poddisruptionbudgets.policy"][-1]["metadata"]["ownerReferences"] = [KAFKA]
 Case("equal", "aab").run([0, 1, 2])
 
 
@@ -174,6 +182,7 @@ def app(outcome):
         ("fenced", 1, None, "inconclusive"),
         ("operated", 1, None, "inconclusive"),
         ("custom", 1, None, "inconclusive"),
+        ("gke", 1, None, "passed"),
         ("spread", 2, "topology-spread", "passed"),
         ("honor", 3, None, "passed"),
         ("apart", 2, "pod-anti-affinity", "passed"),
@@ -248,6 +257,23 @@ def test_an_upgrade_stops_at_a_budget(sweep, case, node, cause, conditional):
 
 def test_an_upgrade_takes_down_a_workload_that_cannot_start_and_has_no_budget(sweep):
     assert app(run(sweep, "upgrade", "pool", "secret")).after == 0
+
+
+def test_a_preempted_placeholder_is_no_loss(sweep):
+    outcome = run(sweep, "lose", ZONE, "reserved-a")
+    assert (list(outcome.effects.values()), app(outcome).after, outcome.shortage) == ([app(outcome)], 1, None)
+
+
+@pytest.mark.parametrize("case", ["fargate", "agents"])
+def test_pods_that_never_move_to_another_node_are_skipped(sweep, case):
+    outcome = run(sweep, "drain", "pool", case)
+    assert (outcome.effects, outcome.blockers) == ({}, [])
+    assert sweep.source.by_node[f"{case}-0"][0].skip_reason
+
+
+def test_an_upgrade_continues_if_the_operator_of_a_budget_moves_its_pods(sweep):
+    outcome = run(sweep, "upgrade", "pool", "kafka")
+    assert ([blocker.handled for blocker in outcome.blockers], app(outcome).after) == ([True], 3)
 
 
 def test_a_drained_pool_stays_cordoned(sweep):
