@@ -41,7 +41,9 @@ _KNOWN_KIND = re.compile(
 )
 """Custom resources that checks evaluate as a whole, as ``GROUP/KIND``."""
 _LABELS = frozenset({"labels", "matchLabels", "nodeSelector", "selector"})
-_VARIABLES = re.compile(r"env|.*Env|.*[eE]nv(s|Vars|ironment)|.*[hH]eaders|headerMatches")
+_VARIABLES = re.compile(
+    r"env|.*Env|.*[eE]nv(s|ironment|(ironment)?_?[vV]ar(iable)?s)|proxyMetadata|.*[hH]eaders|headerMatches"
+)
 _FREE_FORM = frozenset({"parameters", "volumeAttributes", "options", "attachmentMetadata", "mountOptions", "raw"})
 _SECRET_FIELD = re.compile(r"data|.*Data|value|values.*|.*Values|vars|variables|substitute")
 _KNOWN_FIELD = re.compile(
@@ -49,6 +51,11 @@ _KNOWN_FIELD = re.compile(
     r"|topologySpreadConstraints|ownerReferences|accessModes"
     r"|.*[nN]ode(Label)?Selector(s|Terms)?|nodeAffinity|allowedTopologies"
 )
+_POD_FIELD = re.compile(
+    r"(c|initC|ephemeralC)ontainers|volumes|imagePullSecrets|securityContext|dnsConfig|host(Aliases|nameOverride)"
+    r"|(readiness|scheduling)Gates|resources|resourceClaims|overhead|schedulerName|serviceAccount|subdomain|workloadRef"
+)
+"""The fields of a pod spec whose strings no other pattern keeps."""
 _PUBLIC_FIELD = re.compile(
     r"name|namespaces?|kinds?|apiVersion|apiGroups?|group|uid|type|status|phase|state|reason|mode|scope|from|protocol"
     r"|image|version|schedule|hostnames?|zones?|topologyKey|storageClass|fsType|currentPrimary|stableRS|currentPodHash"
@@ -117,9 +124,10 @@ class _Redaction:
         return self._results[identity]
 
     def _list(self, items: list[Any], key: str, mode: _Mode) -> list[Any]:
-        if key in {"command", "args"} and mode is not _Mode.SECRET:
+        is_arguments = key in {"command", "args"} and mode is not _Mode.SECRET
+        if is_arguments and not any(isinstance(item, (dict, list)) for item in items):
             return placeholders.command_line(list(map(str, items)), has_program=key == "command")
-        if _mode_of(key, mode) is _Mode.VARIABLES:
+        if is_arguments or _mode_of(key, mode) is _Mode.VARIABLES:
             return [self._variable(item) for item in items]
         return [self._value(item, key, mode) for item in items]
 
@@ -133,14 +141,28 @@ class _Redaction:
         mode = _mode_of(key, mode)
         if mode in {_Mode.KNOWN, _Mode.UNKNOWN}:
             if key == "annotations":
-                return {name: placeholders.annotation(name, str(value or "")) for name, value in fields.items()}
+                return {name: self._annotation(name, value) for name, value in fields.items()}
             if key in _LABELS and all(isinstance(value, str) for value in fields.values()):
                 return fields
             if key == "conditions" and fields.get("type") == "PodScheduled":
                 return fields
             if key == "template" and isinstance(fields.get("spec"), dict) and "containers" in fields["spec"]:
-                mode = _Mode.KNOWN
+                return {name: self._template_field(value, str(name), mode) for name, value in fields.items()}
         return {name: self._value(value, str(name), mode) for name, value in fields.items()}
+
+    def _annotation(self, name: str, value: Any) -> Any:
+        if isinstance(value, (dict, list)):  # some operators group annotations by component
+            return self._value(value, "", _Mode.SECRET)
+        return placeholders.annotation(name, str(value or ""))
+
+    def _template_field(self, value: Any, key: str, mode: _Mode) -> Any:
+        """In a custom resource, a template with containers can also have fields that no pod has."""
+        if key == "spec" and mode is _Mode.UNKNOWN:
+            return {
+                name: self._value(item, str(name), _Mode.KNOWN if _POD_FIELD.fullmatch(str(name)) else mode)
+                for name, item in value.items()
+            }
+        return self._value(value, key, _Mode.KNOWN if key in {"metadata", "$patch"} else mode)
 
 
 @lru_cache(maxsize=4096)
@@ -154,7 +176,7 @@ def _mode_of(key: str, parent: _Mode) -> _Mode:
     if _VARIABLES.fullmatch(key):
         return _Mode.VARIABLES
     if parent is _Mode.KNOWN:
-        if key == "message" or (is_credential(key) and key != "serviceAccountToken"):
+        if key in {"message", "data"} or (is_credential(key) and key != "serviceAccountToken"):
             return _Mode.SECRET
         return _Mode.UNKNOWN if key in _FREE_FORM else parent
     if _SECRET_FIELD.fullmatch(key) or (SENSITIVE.search(key) and not key.endswith(("Ref", "secretObjects"))):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import base64
 import json
+import os
+import signal
 import sys
 from dataclasses import replace
 from functools import partial
@@ -19,7 +21,7 @@ from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube.list_cache import Snapshot
 from pytest_k8sha.kube.objects import is_ready, name_of
 from pytest_k8sha.model import Impact, Run
-from pytest_k8sha.providers.local.commands import CONTROLLER_MANAGER, KWOK
+from pytest_k8sha.providers.local.commands import APISERVER, CONTROLLER_MANAGER, KWOK, SCHEDULER
 from pytest_k8sha.providers.local.options import LocalOptions
 from pytest_k8sha.providers.local.provider import LocalProvider
 from pytest_k8sha.providers.registry import Registry
@@ -36,6 +38,14 @@ def test_twin(cluster):
     cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "new"}})
     assert cluster.lose_zone("deployment/web", "shop", seconds=0).startswith("local-")
     assert cluster.drain("deployment/web", "shop").startswith("node-")
+"""
+WAITING_TEST = """
+import pathlib, time
+
+def test_waits(cluster):
+    cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "new"}})
+    pathlib.Path("started").touch()
+    time.sleep(600)
 """
 
 
@@ -237,3 +247,26 @@ def test_a_pytest_test_gets_the_twin_of_a_file_as_its_cluster(file, tmp_path):
     assert done.code == 0, done.stdout + done.stderr
     assert not leaks(home.base)
     assert not home.processes()
+
+
+def test_a_killed_pytest_leaves_no_process_and_recover_removes_its_twin(home, tmp_path):
+    """Only pytest gets the signal, not its process group."""
+    user = Home(tmp_path)
+    (user.work / "test_user.py").write_text(WAITING_TEST)
+    command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin:prod,kubeconfig={home.work / 'config'}"]
+    program = _process.start(command, log=user.log, env=user.env, cwd=user.work, detached=True)
+    try:
+        eventually(lambda: (user.work / "started").exists() or program.code is not None, timeout=PATIENCE)
+        running = " ".join(user.processes())
+        assert all(name in running for name in ("etcd", APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK)), (
+            user.log.read_text()
+        )
+    finally:
+        if program.code is None:
+            os.kill(program.pid, signal.SIGKILL)
+    wait(lambda: program.code is not None)
+    wait(user.processes, accept=lambda processes: not processes)
+    assert list(user.state.glob("runs/*/clusters/copy"))
+    recovered = user.run("recover")
+    assert recovered.code == 0, recovered.stdout + recovered.stderr
+    assert not [*user.state.glob("runs/*"), *user.temporary.iterdir(), *user.processes()]

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import select
+import socket
 import socketserver
 import tempfile
 import threading
 from contextlib import ExitStack
 from functools import partial
+from ipaddress import ip_address
 from pathlib import Path
 
+import psutil
 import pytest
 
 from pytest_k8sha._wait import eventually
@@ -23,17 +27,23 @@ from pytest_k8sha.safety.journal import Journal
 
 wait = partial(eventually, timeout=180)
 ROUTES = ("webhook-url", "webhook-service", "conversion", "aggregation", "kubelet")
+PROXIES = {
+    "pod": "/api/v1/namespaces/default/pods/outside:{port}/proxy/",
+    "service": "/api/v1/namespaces/default/services/outside/proxy/",
+    "node": "/api/v1/nodes/outside:{port}/proxy/",
+    "kubelet": "/api/v1/nodes/outside/proxy/",
+}
 LOG = "/api/v1/namespaces/default/pods/outside/log"
 BLOCKED = "no-egress-from-a-copy"
 
 
 class Listeners:
-    """One loopback port for each route."""
+    """One port for each route."""
 
-    def __init__(self, stack):
+    def __init__(self, stack, routes=ROUTES, address="127.0.0.1"):
         self.called, self.ports, self._servers = set(), {}, []
-        for route in ROUTES:
-            server = socketserver.TCPServer(("127.0.0.1", 0), lambda *_, route=route: self.called.add(route))
+        for route in routes:
+            server = socketserver.TCPServer((address, 0), lambda *_, route=route: self.called.add(route))
             self._servers.append(stack.enter_context(server))
             threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
             stack.callback(server.shutdown)
@@ -92,12 +102,7 @@ def use_routes(client):
     """Returns the errors by path."""
     client.resource("v1", "Secret").create({"metadata": {"name": "probe"}}, "default", dry_run=True)
     errors = {}
-    for path in (
-        "/apis/example.com/v1/widgets/one",
-        LOG,
-        "/api/v1/nodes/outside/proxy/healthz",
-        "/apis/example.org/v1",
-    ):
+    for path in ("/apis/example.com/v1/widgets/one", LOG, "/apis/example.org/v1"):
         try:
             client.get(path)
         except ApiError as error:
@@ -111,10 +116,15 @@ def stack():
         yield stack
 
 
-def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, tmp_path):
-    listeners = Listeners(stack)
+@pytest.fixture
+def journal(stack, tmp_path):
     journal = Journal(tmp_path / "journal.jsonl", run="twin", label="twin")
     stack.callback(journal.close, clean=True)
+    return journal
+
+
+def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, journal):
+    listeners = Listeners(stack)
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))) / "volume"  # the plugin requires /tmp
     folder.mkdir()
     volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": str(folder)}}
@@ -157,3 +167,57 @@ def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, tmp_path):
         wait(lambda: BLOCKED in condition(services.get("v1.example.org"), "Available").get("message", ""))
     assert not listeners.drain()
     assert folder.exists()
+
+
+@pytest.fixture
+def address():
+    """An address of this machine. No API server proxies to a loopback or link-local one."""
+    up = {name for name, stats in psutil.net_if_stats().items() if stats.isup}
+    entries = (entry for name, entries in psutil.net_if_addrs().items() if name in up for entry in entries)
+    own = (ip_address(entry.address) for entry in entries if entry.family == socket.AF_INET)
+    usable = [str(ip) for ip in own if ip.is_private and not (ip.is_loopback or ip.is_link_local)]
+    return usable[0] if usable else pytest.skip("not run: this machine has no private IPv4 address to listen on")
+
+
+def add_proxy_targets(client, address, ports):
+    status = {"addresses": [{"type": "ExternalDNS", "address": address}]}
+    status["daemonEndpoints"] = {"kubeletEndpoint": {"Port": ports["kubelet"]}}
+    client.resource("v1", "Node").create({"metadata": {"name": "outside"}, "status": status})
+    apply(client, "v1", "ServiceAccount", "default")
+    # KWOK does not change the address of a pod that has no node.
+    apply(client, "v1", "Pod", "outside", spec={"schedulerName": "none", "containers": [{"name": "a", "image": "a"}]})
+    client.resource("v1", "Pod").patch("outside", {"status": {"podIP": address}}, "default", subresource="status")
+    port = {"ports": [{"port": ports["service"]}]}
+    target = {"ip": address, "targetRef": {"kind": "Pod", "namespace": "default", "name": "outside"}}
+    apply(client, "v1", "Service", "outside", spec=port)
+    apply(client, "v1", "Endpoints", "outside", subsets=[{"addresses": [target], **port}])
+
+
+def blocked_proxies(client, address, ports):
+    """Sends a request through each proxy, after confirming that its target is still the listener."""
+    assert client.resource("v1", "Pod").get("outside", "default")["status"]["podIPs"] == [{"ip": address}]
+    node = client.resource("v1", "Node").get("outside")["status"]
+    assert [entry["address"] for entry in node["addresses"]] == [address]
+    assert node["daemonEndpoints"]["kubeletEndpoint"]["Port"] == ports["kubelet"]
+    blocked = set()
+    for route, path in PROXIES.items():
+        with pytest.raises(ApiError) as error:  # a listener closes the connection without a response
+            client.get(path.format(port=ports[route]))
+        if BLOCKED in error.value.message:
+            blocked.add(route)
+    return blocked
+
+
+def test_a_twin_proxies_to_no_pod_service_or_node(stack, journal, address, monkeypatch):
+    for name in ("NO_PROXY", "no_proxy"):
+        monkeypatch.setenv(name, f"{os.environ.get(name, '')},{address}")
+    listeners = Listeners(stack, PROXIES, address)
+    with control_plane.temporary(journal, LocalProvider().create) as state:
+        source = connect(state)
+        add_proxy_targets(source, address, listeners.ports)
+        assert not blocked_proxies(source, address, listeners.ports)
+        snapshot = reader.read(Snapshot(source), "prod")
+    assert listeners.drain() == set(PROXIES)
+    with provider.temporary_twin(snapshot, journal) as state:
+        assert blocked_proxies(connect(state), address, listeners.ports) == set(PROXIES)
+    assert not listeners.drain()

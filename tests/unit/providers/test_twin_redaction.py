@@ -59,6 +59,9 @@ def custom(kind="Widget", **spec):
         manifest(ADMISSION, "MutatingAdmissionPolicy", spec={"mutations": [{"expression": f"env: '{SECRET}'"}]}),
         custom(values={"name": SECRET, "labels": {"a": SECRET}, "n": 97531}, encryptedData={"name": SECRET}),
         custom(dsn=SECRET, password=97531, env={"A": SECRET, "name": SECRET}, extraEnv=[f"A={SECRET}"]),
+        custom(environmentVariables={"A": "97531"}, args=ENV, annotations={"server": {"a": SECRET}}),
+        custom(template={"config": SECRET, "spec": {"containers": [], "config": SECRET}}),
+        manifest("capsule.clastix.io/v1beta2", "Tenant", spec={"data": {"name": SECRET}}),
         custom("Tenant", connection=SECRET),
         custom("ExampleNetworkPolicy", http=[{"headers": [f"X-Key: {SECRET}"]}]),
     ],
@@ -84,6 +87,8 @@ def test_a_secret_is_removed_once_and_the_input_is_unchanged(obj):
         ),
         manifest("v1", "Node", {"example.com/do-not-disrupt": "true"}, spec={"providerID": "aws:///eu-1a/i-1"}),
         custom(replicas=3, selector={"matchLabels": {"env": "prod"}}, template=pod(image="a:1", workingDir="/a")),
+        custom(args=[{"name": "a"}], annotations={"server": {}}),
+        custom(template={"$patch": "replace", "spec": {"containers": [], "imagePullSecrets": [{"name": "a"}]}}),
         custom(requirements=[{"key": "zone", "operator": "In", "values": ["eu-1a"]}]),
     ],
 )
