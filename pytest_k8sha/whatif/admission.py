@@ -122,11 +122,8 @@ class Admission:
             resource = _MOUNTED.get(reference.kind, "")
             if resource not in self._source.snapshot.objects or resource in self._source.snapshot.unread:
                 continue
-            obj, subject = self._source.find(resource, reference.name, replica.namespace), reference.kind
-            if not obj:
-                return Cause("missing-reference", f"{subject} {reference.name} does not exist")
-            if reference.key and reference.key not in {*(obj.get("data") or ()), *(obj.get("binaryData") or ())}:
-                return Cause("missing-reference", f"{subject} {reference.name} has no key {reference.key}")
+            if problem := reference.problem(self._source.find(resource, reference.name, replica.namespace)):
+                return Cause("missing-reference", f"{reference.kind} {reference.name} {problem}")
         return None
 
 

@@ -15,16 +15,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
 
+UNIFORM_POOL_LABELS = (
+    "eks.amazonaws.com/nodegroup",
+    "cloud.google.com/gke-nodepool",
+    "kubernetes.azure.com/agentpool",
+    "kops.k8s.io/instancegroup",
+)
+"""The nodes of such a pool are created from one template."""
+POOL_LABELS = ("karpenter.sh/nodepool", *UNIFORM_POOL_LABELS)
 _ALIASES = {
     "zone": (ZONE, "failure-domain.beta.kubernetes.io/zone"),
     "region": ("topology.kubernetes.io/region",),
-    "pool": (
-        "karpenter.sh/nodepool",
-        "eks.amazonaws.com/nodegroup",
-        "cloud.google.com/gke-nodepool",
-        "kubernetes.azure.com/agentpool",
-        "kops.k8s.io/instancegroup",
-    ),
+    "pool": POOL_LABELS,
 }
 
 

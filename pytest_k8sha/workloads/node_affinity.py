@@ -44,6 +44,11 @@ def terms(pod_spec: Mapping[str, Any]) -> list[list[Mapping[str, Any]]]:
     return [[*selector, *requirements] for requirements in alternatives if requirements]
 
 
+def requiring(selector: Mapping[str, Any]) -> dict[str, Any]:
+    """A pod spec that has only this required node affinity."""
+    return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector}}}
+
+
 def only_value(pod_spec: Mapping[str, Any], keys: Collection[str]) -> str:
     """The one value that every term requires for one of these keys, whatever the cluster's nodes are; else empty."""
     values: set[str] = set()

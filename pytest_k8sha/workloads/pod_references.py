@@ -21,6 +21,13 @@ class Reference(NamedTuple):
     name: str
     key: str = ""
 
+    def problem(self, obj: Mapping[str, Any] | None) -> str:
+        """Why the object of this name does not satisfy the reference; empty if it does."""
+        if not obj:
+            return "does not exist"
+        has_key = not self.key or any(self.key in (obj.get(field) or ()) for field in ("data", "binaryData"))
+        return "" if has_key else f"has no key {self.key}"
+
 
 def references(pod_spec: Mapping[str, Any]) -> list[Reference]:
     """The required references, each once. Optional references, pull secrets and unused volumes are omitted."""

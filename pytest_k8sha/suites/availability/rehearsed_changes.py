@@ -40,7 +40,8 @@ def _journal(cluster: Cluster) -> Journal:
     "AVL-CHG-001",
     "The API server accepts the change",
     why="A deployment that fails halfway leaves a mix of old and new objects.",
-    remedy="Correct the manifest. For an immutable field, keep its value or create an object with another name.",
+    remedy="Correct the manifest. Keep the value of an immutable field, or give a Job, ConfigMap or Secret a new name. "
+    "Do not rename a StatefulSet or claim: it would start with empty volumes.",
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     """Applies each manifest to a copy. Changes that depend on operators or webhooks are inconclusive."""

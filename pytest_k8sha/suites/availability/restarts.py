@@ -132,7 +132,7 @@ def check_secrets(restarts: Restarts, judge: Judge) -> None:
     controls=REDUNDANCY,
 )
 def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
-    restarts.apply(judge, partial(required_objects.pull_secrets, restarts.lookup))
+    restarts.apply(judge, partial(required_objects.pull_secrets, restarts.admission()))
 
 
 @check(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -39,7 +40,9 @@ def planned(
             f"the cluster has 1.{upgrade.current}, and a downgrade to 1.{upgrade.target} cannot be checked",
             remedy=f"use --upgrade 1.{upgrade.current + 1}",
         )
-    return upgrade
+    if cluster.state.provider == "twin":
+        return upgrade
+    return replace(upgrade, original_nodes=cluster.snapshot.list("v1", "Node"))
 
 
 @_check(
@@ -108,6 +111,8 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
     report(judge, node_labels.dependants(upgrade))
+    if upgrade.snapshot["nodes"] and not upgrade.original_nodes:
+        judge.skip("labels that were set by hand", "a copy does not show them all; check the source cluster too")
 
 
 def _require_tables(judge: Judge, upgrade: Upgrade) -> None:

@@ -17,7 +17,7 @@ from pytest_k8sha.kube.objects import (
 )
 from pytest_k8sha.providers.twin import redaction
 from pytest_k8sha.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
-from pytest_k8sha.whatif.change import merging
+from pytest_k8sha.whatif.change import merging, recreation
 from pytest_k8sha.whatif.change.effects import SERVED_ELSEWHERE, Effect, harmful, of_object, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.workloads.admission_requests import Request
@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 _TIMEOUT = 120.0
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 DATA = frozenset({("", "Secret"), ("", "ConfigMap")})
+_FINALIZED = frozenset({"PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition", "Pod"})
+"""Their deletion waits for other objects, so the copy keeps them when a tool would recreate them."""
 _NAME = "kubernetes.io/metadata.name"
 
 
@@ -41,6 +43,13 @@ def without_delay(obj: Object) -> Object:
     seconds = value_at(obj, "spec.minReadySeconds")
     if group_of(obj) == "apps" and isinstance(seconds, int) and seconds > 0:
         return {**obj, "spec": {key: value for key, value in obj["spec"].items() if key != "minReadySeconds"}}
+    return obj
+
+
+def with_valid_data(obj: Object) -> Object:
+    """Sets the values of a redacted Secret to ``{}``. The API server rejects an empty pull secret or SSH key."""
+    if (group_of(obj), obj["kind"]) == ("", "Secret") and obj.get("data"):
+        return {**obj, "data": dict.fromkeys(obj["data"], "e30=")}
     return obj
 
 
@@ -54,6 +63,7 @@ class Applier:
     custom_groups: Collection[str]
     autoscaled: Collection[Key]
     changed: set[Key] = field(default_factory=set)
+    recreated: set[Key] = field(default_factory=set)
     with_extra_fields: list[Key] = field(default_factory=list)
     """The objects with fields that either the change removes or another writer added."""
 
@@ -113,7 +123,7 @@ class Applier:
         return ""
 
     def _write(self, kind: Kind, manifest: Object, base: Object | None) -> str:
-        """Returns ``created``, ``changed`` or nothing. A conflict with a controller raises a retryable error."""
+        """Returns the verb of the effect, if any. A conflict with a controller raises a retryable error."""
         key, desired = Key.of(manifest), redacted(manifest)
         path, original = kind.path(key.namespace, key.name), self.originals.get(key)
         try:
@@ -147,17 +157,45 @@ class Applier:
             desired["spec"], previous = {}, {}
             differs |= not merging.contains(_images(live), _images(manifest))
         body = merging.applied(live, previous and redacted(previous), desired, autoscaled=key in self.autoscaled)
-        stored = live if body == live else self._send("PUT", path, body)
-        return "changed" if differs or merging.declared(stored) != merging.declared(live) else ""
+        return self._update(kind, manifest, live, body, differs=differs)
 
-    def _send(self, method: str, path: str, body: Object) -> Object:
+    def _update(self, kind: Kind, manifest: Object, live: Object, body: Object, *, differs: bool) -> str:
+        key = Key.of(manifest)
         try:
-            return dict(self.client.request(method, path, body=body, query={"fieldValidation": "Strict"}))
+            stored = live if body == live else self._send("PUT", kind.path(key.namespace, key.name), body)
+        except _Invalid as error:
+            if "redacted-" in str(error) or not recreation.if_invalid(manifest, live, self.source):
+                raise
+            self._recreate(kind, manifest, live)
+            return "recreated"
+        if not differs and merging.declared(stored) == merging.declared(live):
+            return ""
+        if recreation.always(manifest):
+            self.recreated.add(key)
+        return "recreated" if key in self.recreated else "changed"
+
+    def _recreate(self, kind: Kind, manifest: Object, live: Object) -> None:
+        """A custom resource stays in the copy, where no operator would bring back its dependents."""
+        key = Key.of(manifest)
+        stays = key.kind in _FINALIZED or key.group in self.custom_groups
+        if refusal := self.delete(live, dry_run=stays):
+            raise _Rejected(refusal)
+        self.recreated.add(key)
+        try:
+            self._send("POST", kind.path(key.namespace), redacted(manifest), dry_run=stays)
+        except ApiError as error:
+            if not (stays and error.status == 409):  # the name is checked after validation and admission
+                raise
+
+    def _send(self, method: str, path: str, body: Object, *, dry_run: bool = False) -> Object:
+        query = {"fieldValidation": "Strict"} | ({"dryRun": "All"} if dry_run else {})
+        try:
+            return dict(self.client.request(method, path, body=body, query=query))
         except ApiError as error:
             if error.status not in {400, 403, 404, 405, 413, 422}:
                 raise
             message = re.sub(r"Invalid value: [\w.]*\{.*\}: ", "", error.message.partition("\n")[0])
-            raise _Rejected(message) from None
+            raise (_Invalid if error.status == 422 else _Rejected)(message) from None
 
     def _is_served(self, crd: Object) -> bool:
         self.client.discovery.forget()
@@ -168,7 +206,7 @@ class Applier:
         name = obj["metadata"].get("namespace")
         namespace = self.client.look(name) if name else obj if kind.kind == "Namespace" else None
         request = Request(
-            "CREATE" if verb == "created" else "UPDATE", kind.group, kind.plural, namespace, labels_of(obj)
+            "UPDATE" if verb == "changed" else "CREATE", kind.group, kind.plural, namespace, labels_of(obj)
         )
         for webhook_kind in _WEBHOOKS:
             for configuration in self.source.of_kind("admissionregistration.k8s.io", webhook_kind):
@@ -183,13 +221,17 @@ class _Rejected(Exception):
     """The API server refuses a manifest."""
 
 
+class _Invalid(_Rejected):
+    """Validation refuses it, for example because an immutable field changes."""
+
+
 def _images(pod: Object) -> Object:
     return {container.get("name"): container.get("image") for container in value_at(pod, "spec.containers") or ()}
 
 
 def redacted(manifest: Object) -> Object:
     """Redacts a manifest like the objects of the copy, so that equal objects stay equal."""
-    obj = copy.deepcopy(redaction.redact(without_delay(manifest)))
+    obj = copy.deepcopy(with_valid_data(redaction.redact(without_delay(manifest))))
     if obj["kind"] == "CustomResourceDefinition" and value_at(obj, "spec.conversion"):
         obj["spec"]["conversion"] = {"strategy": "None"}
     return obj

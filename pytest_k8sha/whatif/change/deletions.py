@@ -20,6 +20,16 @@ if TYPE_CHECKING:
 
 _IMPORTANT = frozenset({"Namespace", "CustomResourceDefinition", "PersistentVolume", "Service", "Ingress", "CronJob"})
 _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
+_LOST_WITH = {
+    "CustomResourceDefinition": ", with all its objects",
+    "Namespace": ", with all its objects",
+    "PersistentVolume": ", which can delete its data",
+    "Service": ", and loses its assigned addresses",
+}
+_KEEP_OBJECT = (
+    "keep the values of its immutable fields, and remove the option that forces its replacement; if the deletion is "
+    "intended, back up its data and record it with `k8sha accept`"
+)
 
 
 def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
@@ -50,6 +60,21 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
             yield harmful(key, f"it is deleted{contents}", "deleted")
         elif key in plan.deleted:
             yield of_object(key, "deleted", rehearsal.custom_groups)
+    yield from _recreated(rehearsal)
+
+
+def _recreated(rehearsal: Rehearsal) -> Iterator[Effect]:
+    for key in sorted(rehearsal.recreated & rehearsal.before.objects.keys() & rehearsal.after.objects.keys()):
+        obj, loss = rehearsal.before.objects[key], _LOST_WITH.get(key.kind, "")
+        if key.group in rehearsal.custom_groups:
+            yield unknown(key, "to create it again, it is deleted; its operator may delete its pods and data")
+            continue
+        if key.kind == "PersistentVolumeClaim":
+            loss = _volume(rehearsal, obj)
+        elif key.kind in _WORKLOADS and value_at(obj, "spec.replicas") != 0:
+            loss = ", and all its pods stop at once"
+        if loss:
+            yield harmful(key, f"to create it again, it is deleted{loss}", "recreated")._replace(remedy=_KEEP_OBJECT)
 
 
 def _volume(rehearsal: Rehearsal, claim: Object) -> str:

@@ -24,6 +24,7 @@ class Effect(NamedTuple):
     verdict: Verdict = Verdict.PASSED
     code: str = ""
     namespace: str = ""
+    remedy: str = ""
 
 
 def harmful(subject: object, text: str, code: str, *, unless: str = "") -> Effect:
@@ -55,9 +56,9 @@ def of_object(key: Key, verb: str, custom_groups: Collection[str]) -> Effect:
 def report(judge: Judge, effects: Iterable[Effect], otherwise: str) -> None:
     """``otherwise`` describes a change without any of these effects."""
     unique = list(dict.fromkeys(effects))
-    for subject, text, verdict, code, namespace in unique:
+    for subject, text, verdict, code, namespace, remedy in unique:
         if verdict is Verdict.FAILED:
-            judge.bad(subject, seen=text, code=code, namespace=namespace)
+            judge.bad(subject, seen=text, code=code, namespace=namespace, remedy=remedy)
         elif verdict is Verdict.INCONCLUSIVE:
             judge.unsure(subject, text)
         elif verdict is Verdict.PASSED:

@@ -19,7 +19,7 @@ from pytest_k8sha.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.change import manifests, merging, pruning, settling
-from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted, without_delay
+from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted, with_valid_data, without_delay
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.change.namespaces import Namespaces
@@ -38,7 +38,10 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
     earlier = manifests.load(base, allow_empty=bool(rendered)) if base else []
     source = reader.read(cluster.snapshot, cluster.name)
     source = replace(
-        source, objects={name: list(map(without_delay, objects)) for name, objects in source.objects.items()}
+        source,
+        objects={
+            name: [with_valid_data(without_delay(obj)) for obj in objects] for name, objects in source.objects.items()
+        },
     )
     originals = _originals(cluster)
     live = {key: originals.get(key, obj) for key, obj in index(source).items()}
@@ -55,7 +58,9 @@ def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal
         twin = Cluster(state, LocalProvider(), run=cluster.run, private=Path(state.place), ceiling=Impact.DISRUPT)
         before = _read(twin, source)
         applier = Applier(twin.client, source, originals, groups, set(_autoscaled(objects)))
-        result = Rehearsal(before, before, plan, changed=applier.changed, custom_groups=groups)
+        result = Rehearsal(
+            before, before, plan, changed=applier.changed, recreated=applier.recreated, custom_groups=groups
+        )
         if namespaces.default:
             result.applied.append(Effect("manifests without a namespace", f"they are applied to {namespaces.default}"))
         if not (originals or base):
@@ -90,7 +95,7 @@ def _apply(applier: Applier, result: Rehearsal, desired: dict[Key, Object], base
         elif effects := list(applier.apply(manifest, base.get(key))):
             result.applied += effects
             if key.group not in BUILT_IN_GROUPS:
-                result.custom_resources.add(key)
+                result.custom_resources.append(manifest)
     for key in applier.with_extra_fields:
         result.applied.append(
             skipped(key, "it keeps the fields that its manifest lacks; --base DIR shows their removal")

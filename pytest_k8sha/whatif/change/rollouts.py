@@ -10,15 +10,14 @@ from pytest_k8sha.kube.objects import (
 )
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
+from pytest_k8sha.whatif.change.generated_objects import may_generate
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.workloads.model import HOST
-from pytest_k8sha.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.workloads.new_nodes import NewNodes
 from pytest_k8sha.workloads.pod_references import CLUSTER_SCOPED, Reference, references
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _RESOURCES = {
@@ -80,44 +79,39 @@ def _updated(key: Key, before: State, after: State) -> Iterator[Effect]:
 
 def _remediation(state: State, workload: str, reason: str) -> str:
     """What may place the Pending pods in the source cluster."""
-    pod = next((replica.pod for replica in state.replicas.get(workload, ()) if not replica.node), None)
-    if pod and settling.waits_for_add_on(pod):
+    pending = next((replica for replica in state.replicas.get(workload, ()) if not replica.node), None)
+    if pending and settling.waits_for_add_on(pending.pod):
         return "its scheduler, or the controller of its scheduling gate, does not run on the copy"
-    if pod and not workload.startswith("DaemonSet ") and "persistentvolumeclaim" not in reason.lower():
-        for name, autoscaler in NodeAutoscalers(state.source.inventory).by_name.items():
-            growth = autoscaler.growth(pod["spec"], HOST, (), 1)
-            if growth.domains or growth.possibly or autoscaler.has_unknown_groups:
-                return f"{name} may add nodes"
+    if pending and not workload.startswith("DaemonSet ") and "persistentvolumeclaim" not in reason.lower():
+        return NewNodes(state.source.inventory).offer(pending.pod["spec"], state.source.constraints(pending)[1:])
     return ""
 
 
 def _references(rehearsal: Rehearsal) -> Iterator[Effect]:
     earlier = set(_required(rehearsal.before))
-    operated = {key.namespace for key in rehearsal.custom_resources}
-    for entry in dict.fromkeys(_required(rehearsal.after)):
+    for entry in dict.fromkeys(_required(rehearsal.after, rehearsal.changed)):
         workload, target, reference = entry
         is_unread = _RESOURCES[target.kind] in rehearsal.before.snapshot.unread
-        problem = _missing(rehearsal.data if is_unread else rehearsal.after.objects, target, reference)
+        obj = (rehearsal.data if is_unread else rehearsal.after.objects).get(target)
+        problem = reference.problem(obj)
         if is_unread and target not in rehearsal.pruning.deleted and target not in rehearsal.data:
             if entry not in earlier:
                 yield unknown(workload, f"it now needs {target}, and {_RESOURCES[target.kind]} could not be read")
         elif problem and (
-            is_unread or entry not in earlier or not _missing(rehearsal.before.objects, target, reference)
+            is_unread or entry not in earlier or not reference.problem(rehearsal.before.objects.get(target))
         ):
-            unless = (
-                "an operator may create it from a changed custom resource"
-                if target.namespace in operated and target not in rehearsal.data
-                else ""
-            )
+            resources = [] if target in rehearsal.data else rehearsal.custom_resources
+            origin = next((Key.of(resource) for resource in resources if may_generate(resource, target, obj)), None)
+            unless = f"the operator of {origin} may create it" if origin else ""
             code = f"missing-reference:{':'.join(filter(None, reference))}"
-            yield harmful(workload, f"a new pod would not start: {problem}", code, unless=unless)
+            yield harmful(workload, f"a new pod would not start: {target} {problem}", code, unless=unless)
 
 
-def _required(state: State) -> Iterator[tuple[str, Key, Reference]]:
+def _required(state: State, changed: Collection[Key] = ()) -> Iterator[tuple[str, Key, Reference]]:
     specs = {name: (replicas[0].namespace, replicas[0].pod["spec"]) for name, replicas in state.replicas.items()}
     for key, obj in state.objects.items():
         spec = value_at(obj, "spec.template.spec") or value_at(obj, "spec.jobTemplate.spec.template.spec")
-        if spec and key.group in {"apps", "batch"} and key.kind not in {"ReplicaSet", "Job"}:
+        if spec and key.group in {"apps", "batch"} and (key.kind not in {"ReplicaSet", "Job"} or key in changed):
             claims = set(map(name_of, value_at(obj, "spec.volumeClaimTemplates") or ()))
             volumes = [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
             specs[str(key)] = key.namespace, {**spec, "volumes": volumes}
@@ -126,10 +120,3 @@ def _required(state: State) -> Iterator[tuple[str, Key, Reference]]:
             if resource := _RESOURCES.get(reference.kind):
                 home = "" if reference.kind in CLUSTER_SCOPED else namespace
                 yield workload, Key(resource.partition(".")[2], reference.kind, home, reference.name), reference
-
-
-def _missing(objects: Mapping[Key, Object], target: Key, reference: Reference) -> str:
-    if not (obj := objects.get(target)):
-        return f"{target} does not exist"
-    keys = {"", *(obj.get("data") or ()), *(obj.get("binaryData") or ())}
-    return "" if reference.key in keys else f"{target} has no key {reference.key}"

@@ -57,11 +57,13 @@ class Rehearsal:
     applied: list[Effect] = field(default_factory=list)
     changed: set[Key] = field(default_factory=set)
     """The objects that were created or updated."""
+    recreated: set[Key] = field(default_factory=set)
+    """Those of them that the deployment tool deletes first."""
     custom_groups: set[str] = field(default_factory=set)
     data: dict[Key, Object] = field(default_factory=dict)
     """The Secrets and ConfigMaps with keys in the manifests, redacted."""
-    custom_resources: set[Key] = field(default_factory=set)
-    """Those that may have changed, even if the copy could not store them."""
+    custom_resources: list[Object] = field(default_factory=list, repr=False)
+    """The unredacted manifests of those that may have changed, even if the copy could not store them."""
     stuck: dict[Key, str] = field(default_factory=dict)
     preempted: set[str] = field(default_factory=set)
     """The uids of pods."""

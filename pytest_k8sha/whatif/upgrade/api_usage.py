@@ -65,7 +65,9 @@ def _writers(obj: Object, removal: Removal) -> Iterator[RuleResult]:
         for manager, entry in latest.items()
         if entry.get("apiVersion") == removal.api_version and not _BUILT_IN_MANAGER.fullmatch(manager)
     ]
+    traces = ["its entry from metadata.managedFields"] if writers else []
     if _last_applied(obj) == removal.api_version:
+        traces.append(f"the annotation {LAST_APPLIED}")
         writers.append("kubectl apply")
     if writers:
         yield RuleResult(
@@ -73,7 +75,7 @@ def _writers(obj: Object, removal: Removal) -> Iterator[RuleResult]:
             ok=False,
             seen=f"it was last written by {' and '.join(writers)} as {removal}",
             remedy=f"move the manifest or the client to {removal.successor}, and apply it before the upgrade; if that "
-            "is done or the client is retired, remove its entry from metadata.managedFields",
+            f"is done or the client is retired, remove {' and '.join(traces)}",
             code=f"removed-api:{removal.api_version}",
         )
 

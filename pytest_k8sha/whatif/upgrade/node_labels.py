@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, labels_of, name_of
-from pytest_k8sha.whatif.upgrade import node_selectors
+from pytest_k8sha.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.whatif.scenarios import UNIFORM_POOL_LABELS
+from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor, subject_of
 from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from pytest_k8sha.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.node_selectors import NodeSelector
@@ -29,32 +31,34 @@ _SUCCESSORS = {
     "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
 }
 """The deprecated labels. The kubelet and the cloud controller manager still set the beta ones."""
-_POOLS = (
-    "cloud.google.com/gke-nodepool",
-    "eks.amazonaws.com/nodegroup",
-    "kops.k8s.io/instancegroup",
-    "kubernetes.azure.com/agentpool",
-)
-"""The nodes of such a pool are created from one template."""
+_RESERVED = re.compile(r"(?!(.*\.)?(node|kubelet)\.kubernetes\.io/)(.*\.)?(kubernetes|k8s)\.io/.*")
+"""A kubelet does not start if ``--node-labels`` has an unknown label with such a prefix."""
 
 
 @dataclass(frozen=True)
 class _Loss:
     reason: str
     certain: bool
+    nodes: frozenset[str] = frozenset()
+    """The nodes on which the label was set by hand; empty if the new version lacks it on all nodes."""
+
+    def affects(self, node: str) -> bool:
+        return not self.nodes or node in self.nodes
 
 
 def dependants(upgrade: Upgrade) -> Iterator[RuleResult]:
     nodes = upgrade.snapshot["nodes"]
     if not nodes:
         return
-    losses, labels = _only_on_old_nodes(nodes) | _master(upgrade), list(map(labels_of, nodes))
+    by_version = _only_on_old_nodes(nodes) | _master(upgrade)
+    losses = _set_by_hand(upgrade.original_nodes or nodes) | by_version
+    labels = {name_of(node): labels_of(node) for node in nodes}
     count = 0
     for obj in upgrade.specifications():
         results = [r for selector in node_selectors.find(obj) for r in _evaluate(obj, selector, losses, labels)]
         count += not results
         yield from results
-    if losses:
+    if by_version:
         yield from upgrade.unread(filter(_may_select_nodes, upgrade.snapshot.unread))
     yield RuleResult(f"{count} objects", ok=True, seen="they depend on no node label that goes away")
 
@@ -76,12 +80,25 @@ def _master(upgrade: Upgrade) -> dict[str, _Loss]:
     return {MASTER: _Loss("it is obsolete since 1.24; check that your installer still sets it", certain=False)}
 
 
+def _set_by_hand(nodes: Iterable[Object]) -> dict[str, _Loss]:
+    by_key = defaultdict(list)
+    for label in manual_labels.find(nodes):
+        by_key[label.key].append(label)
+    losses = {}
+    for key, labels in by_key.items():
+        _, node, pool, doubt = max(labels, key=lambda label: label.doubt)
+        reason = f"it was set with kubectl on {node}, and is lost when pool {pool} replaces that node"
+        names = frozenset(label.node for label in labels)
+        losses[key] = _Loss(f"{reason}, unless {doubt}" if doubt else reason, certain=not doubt, nodes=names)
+    return losses
+
+
 def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
     """The labels that no node with the newest kubelet of its pool has."""
     pools: dict[tuple[bool, str], list[Object]] = defaultdict(list)
     for node in filter(kubelet_minor, nodes):
         labels = labels_of(node)
-        pool = next((labels[key] for key in _POOLS if key in labels), "")
+        pool = next((labels[key] for key in UNIFORM_POOL_LABELS if key in labels), "")
         pools[MASTER in labels or CONTROL_PLANE in labels, pool].append(node)
     losses, kept = {}, set[str]()
     for (_, pool), members in pools.items():
@@ -97,13 +114,13 @@ def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
 
 
 def _evaluate(
-    obj: Object, selector: NodeSelector, losses: dict[str, _Loss], nodes: list[dict[str, str]]
+    obj: Object, selector: NodeSelector, losses: dict[str, _Loss], nodes: dict[str, dict[str, str]]
 ) -> Iterator[RuleResult]:
     subject, keys = subject_of(obj), selector.keys
-    lost = keys & losses.keys()
+    lost = {key: losses[key] for key in keys & losses.keys()}
     if losses and any(key.startswith("redacted-") for key in keys):
         yield RuleResult(subject, None, f"{selector.path} is redacted; check it for {', '.join(losses)}", open=True)
-    for key in sorted((keys - lost) & _SUCCESSORS.keys()):
+    for key in sorted((keys - lost.keys()) & _SUCCESSORS.keys()):
         if _SUCCESSORS[key] not in keys:
             yield RuleResult(subject, None, f"{key} is deprecated, but this upgrade does not remove it")
     if not lost:
@@ -118,21 +135,29 @@ def _evaluate(
             yield RuleResult(subject, None, text, open=True)
 
 
-def _effect(selector: NodeSelector, lost: set[str], nodes: list[dict[str, str]]) -> tuple[str, bool]:
+def _effect(selector: NodeSelector, lost: dict[str, _Loss], nodes: dict[str, dict[str, str]]) -> tuple[str, bool]:
     """How the selection changes, empty if it does not, and whether that is sure to do harm."""
+    upgraded = [
+        {key: value for key, value in labels.items() if not (key in lost and lost[key].affects(name))}
+        for name, labels in nodes.items()
+    ]
     if selector.expression:
         if "||" in selector.expression:
             has_successors = all(_SUCCESSORS.get(key) in selector.keys for key in lost)
             return "" if has_successors and "&&" not in selector.expression else "may depend on", False
-        return ("may depend on", False) if "!" in selector.expression else ("depends on", True)
-    before = list(map(selector.matches, nodes))
-    after = [selector.matches({key: value for key, value in labels.items() if key not in lost}) for labels in nodes]
+        is_unclear = "!" in selector.expression or any(lost.keys() <= labels.keys() for labels in upgraded)
+        return ("may depend on", False) if is_unclear else ("depends on", True)
+    before, after = list(map(selector.matches, nodes.values())), list(map(selector.matches, upgraded))
     effect = f"matches {sum(before)} of {len(nodes)} nodes, and {sum(after)} without"
     return "" if before == after else effect, not any(after)
 
 
 def _remedy(obj: Object, key: str) -> str:
-    keep = f"have your installer or node pool set {key} on upgraded and new nodes"
+    keep = f"set {key} in the template of a node pool; use a separate pool if only some nodes may have it"
+    if _RESERVED.fullmatch(key):
+        keep = f"set {key} with `kubectl label node` after each node is upgraded or replaced, not with a kubelet flag"
+    if value_at(obj, "spec.local.path") or value_at(obj, "spec.hostPath.path"):
+        return f"move the data off the node before it is replaced; if the node keeps its disk, set {key} on it again"
     if obj["kind"] == "PersistentVolume" or key not in _SUCCESSORS:  # the affinity of a volume cannot be edited freely
         return keep
     toleration = "; pods must also tolerate the taint with that key" if key == MASTER else ""

@@ -27,6 +27,8 @@ class Upgrade:
     target: int
     namespaces: Collection[str] = ()
     """Empty for all, including the system namespaces."""
+    original_nodes: Collection[Object] = ()
+    """The nodes with their complete ``managedFields``, which the snapshot lacks."""
 
     @property
     def current(self) -> int:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha import _clock
 from pytest_k8sha.errors import ApiError, Inconclusive
 from pytest_k8sha.workloads import admission_requests, pod_quotas
-from pytest_k8sha.workloads.objects import age, labels_of, newest
+from pytest_k8sha.workloads.objects import age, labels_of, newest, value_at
 from pytest_k8sha.workloads.restarts import pod_security, policies, resource_bounds
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ LABEL_DELAY = 60
 """Seconds after which every API server is assumed to enforce a new namespace label."""
 
 _DENIER = re.compile(rf"""({POLICY}|webhook) ['"]([^'"]+)['"].*? denied (?:the )?request:? ?(.*)""", re.DOTALL)
+_WITHHELD = "its message is not recorded, because it can quote secret values"
 _READS_USER = re.compile(r"\b(userInfo|authorizer)\b")
 
 
@@ -41,7 +42,7 @@ class Admission:
 
     lookup: Lookup
     minor: int
-    dry_run: Callable[[Object], object] | None = None
+    dry_run: Callable[[Object], Object] | None = None
     is_copy: bool = False
     relaxed: Collection[str] = ()
     """The policies that a copy does not enforce, because they read values that it lacks."""
@@ -76,24 +77,43 @@ class Admission:
         if answer == "":
             denials |= dict.fromkeys(denials.keys() - by_user, "")
         elif (match := _DENIER.search(answer or "")) and f"{match[1]} {match[2]}" not in by_user:
-            denials[f"{match[1]} {match[2]}"] = " ".join(match[3].split())[:300] or "no reason given"
+            name = f"{match[1]} {match[2]}"
+            fixed = map(policies.message, value_at(bound.get(name), "spec.validations") or ())
+            denials[name] = next((text for text in fixed if text == match[3].strip()), denials.get(name) or _WITHHELD)
         if self.is_copy:
             redacted = bound.keys() & {f"{POLICY} {name}" for name in self.relaxed}
             denials |= dict.fromkeys([*redacted, *webhooks])
         for name, message in denials.items():
             if message:
                 code, observation = f"denied:{name.replace(' ', '/')}", f"{name} denies a new pod: {message}"
-                result = pod.failed(code, observation, "", f"make the pod template comply with {name}")
+                command = _message_command(pod) if message == _WITHHELD else ""
+                result = pod.failed(code, observation, "", f"make the pod template comply with {name}{command}")
                 yield self._unless_mutated(pod, result)
         if undecided := sorted(name for name, message in denials.items() if message is None):
-            yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self._hint}")
+            yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
         elif not any(denials.values()):
             yield pod.passed(
                 f"admitted by {', '.join(denials)}" if denials else "no admission policy applies to its pods"
             )
 
+    def mutators(self, pod: NextPod) -> list[str]:
+        """The webhooks and policies that may change the pod."""
+        request = self._request(pod)
+        bound = policies.bound(self.lookup, "MutatingAdmissionPolicy", request)
+        return [*self._webhooks("Mutating", request), *(policy["metadata"]["name"] for policy in bound)]
+
+    def admitted_spec(self, pod: NextPod) -> Object | None:
+        """The spec that mutating admission produces today; None if no dry run shows it."""
+        if self.dry_run is None or self.is_copy or self._deadline.passed:
+            return None
+        try:
+            return dict(self.dry_run(_submitted(pod, mutated=False))["spec"])
+        except ApiError:
+            return None
+
     @property
-    def _hint(self) -> str:
+    def hint(self) -> str:
+        """What the user can do about a result that only a dry run decides."""
         if self.dry_run and not self.is_copy:
             return "a dry run as this user did not decide it"
         return f"with ceiling=rehearse{' on the source' if self.is_copy else ''}, the API server decides in a dry run"
@@ -122,12 +142,10 @@ class Admission:
         """Without a pod of the current template, it is unknown whether mutating admission corrects a violation."""
         if pod.sample or result.ok is not False or _reports_rejection(pod):
             return result
-        request = self._request(pod)
-        mutators = self._webhooks("Mutating", request)
-        mutators += [p["metadata"]["name"] for p in policies.bound(self.lookup, "MutatingAdmissionPolicy", request)]
+        mutators = self.mutators(pod)
         if not mutators or (not self.is_copy and self._server_denial(pod)):
             return result
-        return pod.unknown(f"unless {' or '.join(mutators)} changes the pod, {result.seen}; {self._hint}")
+        return pod.unknown(f"unless {' or '.join(mutators)} changes the pod, {result.seen}; {self.hint}")
 
     def _server_denial(self, pod: NextPod) -> str | None:
         """Why admission rejects a dry run: empty if it admits the pod, None if it did not decide."""
@@ -145,7 +163,8 @@ class Admission:
             ):
                 return error.message
             if error.status not in {400, 403, 422}:
-                raise
+                call = re.search(r'failed calling webhook "[\w.-]+"', error.message)  # the rest can quote its response
+                raise Inconclusive(f"the dry run got status {error.status}{f': {call[0]}' if call else ''}") from None
             return None
         return ""
 
@@ -181,6 +200,13 @@ def _limit_ranges(pod: NextPod) -> Iterator[RuleResult]:
             name = limit_range["metadata"]["name"]
             observation = f"LimitRange {name} rejects a new pod: {unmet}"
             yield pod.failed(f"limit-range:{name}", observation, f"widen LimitRange {name}", "set resources within it")
+
+
+def _message_command(pod: NextPod) -> str:
+    if not pod.sample:
+        return "; to read the message, pass a pod of the template to `kubectl create --dry-run=server`"
+    source = f"kubectl get pod {pod.sample['metadata']['name']} -n {pod.namespace} -o json"
+    return f"; to read the message, run `{source} | kubectl create --dry-run=server -f -`"
 
 
 def _reports_rejection(pod: NextPod) -> bool:

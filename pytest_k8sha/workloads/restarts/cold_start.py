@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.kube.selectors import covers
@@ -25,6 +26,7 @@ _PLUGIN_FOLDER = re.compile(r"/(?:csi-)?plugins/([^/]+\.[^/]+)/?$")
 _SERVICE_ADDRESS = re.compile(r"://[\w.-]+\.svc\b|\.svc(\.[\w.]+)?:\d")
 _ADMITTED = "must be admitted by the webhook of"
 _MOUNTS = "mounts a volume of"
+_MAY_MOUNT = "mounts a volume whose CSI driver may be"
 
 
 class _Need(NamedTuple):
@@ -44,7 +46,7 @@ class ColdStart:
         self._services = {address: s for s in services if (address := value_at(s, "spec.clusterIP"))}
         self._members = {hook.place: list(hook.pods) for hook in self._hooks}
         for pod in self._pods:
-            for component in _provided_by(pod):
+            for component in [DNS] if _is_dns(pod) else self._plugins(pod):
                 self._members.setdefault(component, []).append(pod)
 
     def results(self, namespaces: Collection[str]) -> Iterator[RuleResult]:
@@ -60,11 +62,29 @@ class ColdStart:
             if steps := _cycle(certain, component):
                 yield _failure(component, steps, namespace)
             elif steps := _cycle(graph, component):
-                yield RuleResult(
-                    component, None, f"unless matchConditions exclude the pods, {_describe(steps)}", open=True
-                )
+                is_guess = any(relation == _MAY_MOUNT for relation, _ in steps)
+                doubt = "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
+                yield RuleResult(component, None, f"unless {doubt}, {_describe(steps)}", open=True)
             else:
                 yield RuleResult(component, ok=True, seen="it is not part of a dependency cycle")
+
+    @cached_property
+    def _drivers(self) -> set[str]:
+        """A driver need not have a CSIDriver object."""
+        volumes = self._lookup.by_name("PersistentVolume").values()
+        return {*self._lookup.by_name("CSIDriver"), *filter(None, (value_at(v, "spec.csi.driver") for v in volumes))}
+
+    def _plugins(self, pod: Object) -> list[str]:
+        """The CSI drivers that a pod runs. A plugin of the kubelet that names no driver is known by its DaemonSet."""
+        if controller(pod).get("kind") != "DaemonSet":
+            return []
+        paths = [value_at(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()]
+        names = {match[1] for match in map(_PLUGIN_FOLDER.search, paths) if match and match[1] in self._drivers}
+        if not names and any(path.rstrip("/").endswith("/plugins_registry") for path in paths):
+            names = self._drivers.intersection(re.findall(r"[\w.-]+", _settings(pod["spec"])))
+            if not names:
+                return [f"DaemonSet {pod['metadata']['namespace']}/{controller(pod)['name']}"]
+        return [f"CSIDriver {name}" for name in names]
 
     def _common_needs(self, component: str) -> dict[str, _Need]:
         """One pod that can start is enough, so only the needs of all its controllers count."""
@@ -83,12 +103,16 @@ class ColdStart:
         volumes = [value_at(self._lookup.volume_of(claim, namespace), "spec") for claim in claim_names(spec)]
         for volume in (*volumes, *(spec.get("volumes") or ())):
             if driver := value_at(volume, "csi.driver"):
-                yield f"CSIDriver {driver}", _Need(_MOUNTS)
+                if f"CSIDriver {driver}" in self._members:
+                    yield f"CSIDriver {driver}", _Need(_MOUNTS)
+                else:
+                    plugins = [name for name in self._members if name.startswith("DaemonSet ")]
+                    yield from ((name, _Need(_MAY_MOUNT, certain=False)) for name in plugins)
             if server := self._server(
                 value_at(volume, "nfs.server") or value_at(volume, "csi.volumeAttributes.server")
             ):
                 yield server, _Need(_MOUNTS)
-        if _resolves_services(spec) and DNS not in _provided_by(pod):
+        if _resolves_services(spec) and not _is_dns(pod):
             yield DNS, _Need("resolves a Service name with")
 
     def _server(self, address: str | None) -> str:
@@ -106,20 +130,18 @@ class ColdStart:
         return component
 
 
-def _provided_by(pod: Object) -> Iterator[str]:
-    if labels_of(pod).get("k8s-app") in {"kube-dns", "coredns"} and pod["metadata"]["namespace"] == "kube-system":
-        yield DNS
-    if controller(pod).get("kind") == "DaemonSet":
-        for volume in pod["spec"].get("volumes") or ():
-            if match := _PLUGIN_FOLDER.search(value_at(volume, "hostPath.path") or ""):
-                yield f"CSIDriver {match[1]}"
+def _is_dns(pod: Object) -> bool:
+    return labels_of(pod).get("k8s-app") in {"kube-dns", "coredns"} and pod["metadata"]["namespace"] == "kube-system"
+
+
+def _settings(spec: Object) -> str:
+    return str([container.get(field) for container in containers(spec) for field in ("command", "args", "env")])
 
 
 def _resolves_services(spec: Object) -> bool:
     policy = spec.get("dnsPolicy", "ClusterFirst")
     uses_cluster_dns = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.get("hostNetwork"))
-    settings = (str(container.get(field)) for container in containers(spec) for field in ("command", "args", "env"))
-    return uses_cluster_dns and any(map(_SERVICE_ADDRESS.search, settings))
+    return uses_cluster_dns and bool(_SERVICE_ADDRESS.search(_settings(spec)))
 
 
 def _cycle(graph: Mapping[str, Mapping[str, _Need]], start: str) -> list[tuple[str, str]]:

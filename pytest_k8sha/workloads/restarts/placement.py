@@ -11,8 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.workloads import node_affinity, pod_resources
-from pytest_k8sha.workloads.model import HOST
-from pytest_k8sha.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.workloads.new_nodes import NewNodes
 from pytest_k8sha.workloads.objects import is_terminated, labels_of, value_at
 from pytest_k8sha.workloads.restarts.next_pods import claim_names
 from pytest_k8sha.workloads.taints import admits
@@ -32,7 +31,7 @@ class Placement:
 
     def __init__(self, inventory: Inventory, lookup: Lookup) -> None:
         self._inventory, self._lookup = inventory, lookup
-        self._autoscalers = NodeAutoscalers(inventory)
+        self._new_nodes = NewNodes(inventory)
         self._nodes = {node["metadata"]["name"]: node for node in (*inventory.nodes, *inventory.resting)}
         self._schedulable = {node["metadata"]["name"] for node in inventory.nodes}
         self._by_label: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
@@ -90,7 +89,7 @@ class Placement:
 
     def _volumes(self, pod: NextPod, claims: list[str]) -> list[Object]:
         selectors = (value_at(self._lookup.volume_of(c, pod.namespace), "spec.nodeAffinity.required") for c in claims)
-        return [_requiring(selector) for selector in selectors if selector]
+        return [node_affinity.requiring(selector) for selector in selectors if selector]
 
     def _candidates(self, pod: NextPod, spec: Object, volumes: list[Object]) -> set[str]:
         if spec.get("nodeName"):
@@ -119,13 +118,18 @@ class Placement:
         """The cause code, reason and remedy for a pod without candidates."""
         names = self._selected(spec)
         if spec.get("nodeName"):
-            return "node-name", f"node {spec['nodeName']} is missing or does not match", "remove nodeName from its pods"
+            remedy = "remove nodeName from the pod template, after copying any data that it keeps on that node"
+            return "node-name", f"node {spec['nodeName']} is missing or does not match", remedy
         if not names:
             selector = " and ".join(node_affinity.describe(spec).values()) or "it"
             return "node-labels", f"no node matches {selector}", "add or label such a node, or correct the selector"
         if not (names := names.intersection(*map(self._selected, volumes))):
             selector = " and ".join(text for volume in volumes for text in node_affinity.describe(volume).values())
-            return "volume-affinity", f"no matching node reaches its volumes ({selector})", "add or label such a node"
+            remedy = (
+                "add a node in the zone of the volume, or bring back the node of a local volume; otherwise restore the "
+                "data to a new claim. Do not put the label on another node: that does not move the data"
+            )
+            return "volume-affinity", f"no matching node reaches its volumes ({selector})", remedy
         if not (names := names & self._schedulable):
             return "nodes-unavailable", "all matching nodes are cordoned or not ready", "restore or add such a node"
         taints = {
@@ -138,14 +142,10 @@ class Placement:
         return "node-taints", reason, "add a matching node without the taint, or a toleration if it may run there"
 
     def _unless_autoscaled(self, pod: NextPod, spec: Object, volumes: list[Object], failure: RuleResult) -> RuleResult:
-        pinned = any(node_affinity.only_value(part, {HOST, node_affinity.NODE_NAME}) for part in (spec, *volumes))
-        if pinned or spec.get("nodeName") or not pod.workload.scalable:
+        if not (pod.workload.scalable and (offer := self._new_nodes.offer(spec, volumes))):
             return failure
-        for name, autoscaler in self._autoscalers.by_name.items():
-            if autoscaler.has_unknown_groups:
-                return pod.skipped(f"{failure.seen}; {name} may add a node")
-        growth = self._autoscalers.growth(spec, HOST, (), 1)
-        return pod.skipped(f"{failure.seen}; {growth.reason}") if growth.domains or growth.possibly else failure
+        is_overdue = failure.code == "volume-affinity" and pod.pods  # the pod exists, and has not got such a node
+        return (pod.unknown if is_overdue else pod.skipped)(f"{failure.seen}; {offer}")
 
     def _priority(self, pod: NextPod) -> float:
         """The priority below which the pod can preempt other pods."""
@@ -178,10 +178,6 @@ class Placement:
                     free[name].subtract(used)
             self._free_by_priority[priority] = free
         return self._free_by_priority[priority]
-
-
-def _requiring(selector: Object) -> Object:
-    return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector}}}
 
 
 def _thousandths(amounts: pod_resources.Amounts) -> dict[str, int]:

@@ -44,9 +44,13 @@ def denial(policy: Object, request: Request) -> str | None:
     if applies is False or all(valid):
         return ""
     if applies and False in valid:
-        rule = spec["validations"][valid.index(False)]
-        return str(rule.get("message") or f"failed expression: {rule['expression']}")
+        return message(spec["validations"][valid.index(False)])
     return None
+
+
+def message(validation: Object) -> str:
+    """The fixed message of a validation. Unlike a ``messageExpression``, it cannot quote the pod."""
+    return str(validation.get("message") or f"failed expression: {validation['expression'].strip()}").strip()
 
 
 def _matches(resources: Object, request: Request) -> bool:

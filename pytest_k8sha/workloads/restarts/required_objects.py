@@ -11,6 +11,8 @@ from pytest_k8sha.workloads.pod_references import Reference, references
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.workloads.restarts.admission import Admission
     from pytest_k8sha.workloads.restarts.lookup import Lookup
     from pytest_k8sha.workloads.restarts.next_pods import NextPod
     from pytest_k8sha.workloads.results import RuleResult
@@ -37,23 +39,35 @@ def secrets(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
         yield pod.passed("no required Secret or key is missing")
 
 
-def pull_secrets(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
-    """Check the pull secrets of the template. Those of the service account apply only if the template has none."""
-    entries, source = pod.template["spec"].get("imagePullSecrets"), "its pods"
-    if not entries:
+def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[RuleResult]:
+    """Check the pull secrets of the template, or else of the service account, and those that admission injects."""
+    lookup = admission.lookup
+
+    def missing(parent: Object | None) -> set[str]:
+        names = (entry.get("name") for entry in value_at(parent, "imagePullSecrets") or ())
+        return {name for name in names if name and lookup.find("Secret", name, pod.namespace) is None}
+
+    sources = dict.fromkeys(missing(pod.template["spec"]), "the pod template")
+    if uses_account := not pod.template["spec"].get("imagePullSecrets"):
         account = pod.spec.get("serviceAccountName") or "default"
-        entries = value_at(lookup.find("ServiceAccount", account, pod.namespace), "imagePullSecrets") or ()
-        source = f"ServiceAccount {account}"
-    names = sorted({entry["name"] for entry in entries if entry.get("name")})
-    missing = [name for name in names if lookup.find("Secret", name, pod.namespace) is None]
-    for name in missing:
-        yield pod.failed(
+        names = missing(lookup.find("ServiceAccount", account, pod.namespace))
+        sources = dict.fromkeys(names, f"ServiceAccount {account}")
+    results = []
+    if (extra := missing(pod.spec) - sources.keys()) and (mutators := " or ".join(admission.mutators(pod))):
+        if (admitted := admission.admitted_spec(pod)) or not uses_account:
+            sources = dict.fromkeys(missing(admitted or pod.spec), mutators) | sources
+        else:  # the pod may have got it from an earlier version of the service account
+            text = f"the pull secret {', '.join(sorted(extra))} of its newest pod does not exist"
+            results.append(pod.unknown(f"{text}, and {mutators} may inject it again; {admission.hint}"))
+    results += [
+        pod.failed(
             f"missing-pull-secret:{name}",
             f"the pull secret {name} of {source} does not exist, so a node cannot pull an image that needs it",
             f"restore Secret {pod.namespace}/{name}; if no image needs it, remove it from imagePullSecrets of {source}",
         )
-    if not missing:
-        yield pod.passed("no pull secret is missing")
+        for name, source in sorted(sources.items())
+    ]
+    yield from results or [pod.passed("no pull secret is missing")]
 
 
 def _references(pod: NextPod) -> list[Reference]:
@@ -92,7 +106,7 @@ def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list
 def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str) -> Iterator[RuleResult]:
     keys: dict[tuple[str, str], set[str]] = {}
     for kind, name, key in required:
-        keys.setdefault((kind, name), set()).update([key] if key else [])
+        keys.setdefault((kind, name), set()).add(key)
     for (kind, name), needed in keys.items():
         label = f"{kind} {name}" if namespace == pod.namespace else f"{kind} {namespace}/{name}"
         try:
@@ -103,7 +117,7 @@ def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], names
         if obj is None:
             observation = f"{label} does not exist, so a new pod cannot start"
             yield pod.failed(f"missing-object:{kind}/{name}", observation, f"restore {label} before a pod restarts")
-        elif missing := sorted(needed.difference(obj.get("data") or (), obj.get("binaryData") or ())):
+        elif missing := sorted(key for key in needed if Reference(kind, name, key).problem(obj)):
             yield pod.failed(
                 f"missing-key:{kind}/{name}:{','.join(missing)}",
                 f"{label} has no key {', '.join(missing)}, so a new pod cannot start",
@@ -114,8 +128,11 @@ def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], names
             yield pod.failed(
                 f"claim-terminating:{name}",
                 f"{label} is being deleted: no new pod can mount it, and it disappears when its pods stop",
-                "before a pod stops, back up the data and set persistentVolumeReclaimPolicy: Retain on its volume; "
-                "once the claim is gone, remove the volume's claimRef.uid and recreate the claim with spec.volumeName",
+                # If the pod stopped first, a StatefulSet would replace the claim with an empty one.
+                "keep the pods running, and in this order: back up the data and the claim's manifest; set "
+                f"persistentVolumeReclaimPolicy: Retain on PersistentVolume {value_at(obj, 'spec.volumeName')}; remove "
+                "the claim's finalizers; once the volume is Released, remove its claimRef.uid; create the claim again "
+                "with the same name, labels and spec, but without the pv.kubernetes.io annotations",
             )
         elif kind == _CLAIM and value_at(obj, "status.phase") == "Lost":
             yield pod.failed(

@@ -6,6 +6,12 @@ items:
 - {apiVersion: v1, kind: Namespace, metadata: {name: logs, labels: {team: b}}}
 - {apiVersion: v1, kind: Namespace, metadata: {name: legacy}}
 - {apiVersion: v1, kind: Secret, metadata: {name: login, namespace: shop}, stringData: {password: canary-in-a-secret}}
+- apiVersion: v1
+  kind: Secret
+  metadata: {name: registry, namespace: shop}
+  type: kubernetes.io/dockerconfigjson
+  immutable: true
+  stringData: {.dockerconfigjson: "{}"}
 - {apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: shop}, data: {mode: canary-in-a-map}}
 - apiVersion: v1
   kind: Service

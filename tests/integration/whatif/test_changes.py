@@ -34,6 +34,17 @@ def deployment(namespace, name, replicas, container=(), **spec):
     }
 
 
+def job(name):
+    spec = {"restartPolicy": "Never", "containers": [{"name": "app", "image": "app:1"}]}
+    metadata = {"name": name, "namespace": "shop"}
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": metadata,
+        "spec": {"suspend": True, "template": {"spec": spec}},
+    }
+
+
 @pytest.fixture(scope="module")
 def source(lab):  # noqa: F811
     return lab
@@ -52,6 +63,7 @@ def deployed(source):
         deployment("logs", "ingester", 3),
         deployment("logs", "reader", 1),
         deployment("legacy", "old", 1),
+        *map(job, ("forced", "plain")),
     ]
     source.cluster.apply(objects)
     deployments = source.cluster.resource("apps/v1", "Deployment")
@@ -59,9 +71,9 @@ def deployed(source):
     return objects
 
 
-def rehearse(source, folder, provider="context", **options):
+def rehearse(source, folder, provider="context", arguments=(), **options):
     """The results by check id. Each option is a list of manifests."""
-    command = ["whatif", "--cluster", f"x={provider}:lab", "--out", folder / "out"]
+    command = ["whatif", "--cluster", f"x={provider}:lab", "--out", folder / "out", *arguments]
     for name, objects in options.items():
         (folder / f"{name}.yaml").write_text(yaml.safe_dump_all(objects))
         command += [f"--{name}", folder / f"{name}.yaml"]
@@ -116,3 +128,30 @@ def test_a_base_limits_pruning_and_harmless_rollouts_pass(source, deployed, tmp_
     assert findings(results["AVL-CHG-003"]) == {"Namespace legacy", "Deployment legacy/old"}
     assert [str(results[f"AVL-CHG-00{number}"].verdict) for number in (2, 4, 5)] == ["passed"] * 3
     assert findings(results["AVL-CHG-006"]) == {"StatefulSet shop/db"}, "its new volume is in one zone"
+
+
+def test_a_forced_object_is_recreated_and_fails_only_if_that_loses_pods_or_data(source, deployed, tmp_path):
+    force = {"metadata": {"annotations": {"kustomize.toolkit.fluxcd.io/force": "enabled"}}}
+    selector = {"selector": {"matchLabels": {"tier": "a"}}, "template": {"metadata": {"labels": {"tier": "a"}}}}
+    change = patched(
+        deployed,
+        {
+            "kind": "Job",
+            "steps": [{"op": "replace", "path": "/spec/template/spec/containers/0/image", "value": "app:2"}],
+        },
+        {"kind": "Secret", "name": "registry", "patch": {"metadata": {"labels": {"team": "a"}}}},
+        {"kind": "Job", "name": "forced", "patch": force},
+        {"kind": "Deployment", "name": "reader", "patch": force | {"spec": selector}},
+        {"kind": "PersistentVolumeClaim", "patch": force | {"spec": {"storageClassName": "zonal"}}},
+        {"kind": "Deployment", "name": "ingester", "patch": {"spec": {"replicas": None}}},
+    )
+    for kind, key in (("dockerconfigjson", ".dockerconfigjson"), ("ssh-auth", "ssh-privatekey")):  # never empty
+        content = {"type": f"kubernetes.io/{kind}", "stringData": {key: '{"canary-in-a-key": 1}'}}
+        change.append(
+            {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": kind, "namespace": "shop"}, **content}
+        )
+    results = rehearse(source, tmp_path, arguments=["--skip=AVL-CHG-006"], change=change, base=deployed)
+    assert findings(results["AVL-CHG-001"]) == {"Job shop/plain"}
+    assert findings(results["AVL-CHG-001"], "inconclusive") == {"Deployment logs/ingester"}, "it may drop to 1 replica"
+    assert findings(results["AVL-CHG-003"]) == {"Deployment logs/reader", "PersistentVolumeClaim logs/chunks"}
+    assert str(results["AVL-CHG-004"].verdict) == "passed"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Iterator
 from itertools import product
 from pathlib import Path
@@ -12,7 +13,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import reports
+from pytest_k8sha import _process, reports
 from pytest_k8sha._process import ProcessId
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.checks import mutants
@@ -32,6 +33,7 @@ from pytest_k8sha.workloads.restarts.admission import ENFORCE
 from tests import image_registry
 from tests.integration.commands import Home
 from tests.integration.local_clusters import make, provider_in
+from tests.integration.test_kubectl import kubectl  # noqa: F401
 
 Json = dict[str, Any]
 GOOD = list(yaml.safe_load_all(bundled("fixtures", "workloads", "restarts.yaml").read_text()))
@@ -78,12 +80,15 @@ class Site(Home):
         return reports.load([self.work / name / "record.jsonl"])
 
     def verdict(self, check: Any, namespace: str, ceiling: Impact, run: Run | None = None) -> Verdict:
+        return self.judged(check, namespace, ceiling, run).conclude()[0]
+
+    def judged(self, check: Any, namespace: str, ceiling: Impact, run: Run | None = None) -> Judge:
         source, judge = self.cluster, Judge()
         cluster = Cluster(
             source.state, source.provider, run=run or source.guard.run, private=self.base, ceiling=ceiling
         )
         check(restarts.Restarts(cluster, inventory.read(cluster, [namespace]), [namespace]), judge)
-        return judge.conclude()[0]
+        return judge
 
     def rejection(self, pod: Json, namespace: str) -> str:
         try:
@@ -182,6 +187,63 @@ def test_a_dry_run_decides_a_policy_that_cannot_be_evaluated(site: Site) -> None
         eventually(
             lambda v=expected: site.verdict(restarts.check_policies, "complex", Impact.REHEARSE) is v, timeout=120
         )
+
+
+def test_a_computed_denial_is_shown_only_by_the_command_of_the_remedy(site: Site, kubectl: Path) -> None:  # noqa: F811
+    *objects, policy, binding = site.moved(GOOD, "quoting")
+    site.cluster.apply(objects)
+    eventually(site.is_settled, timeout=300)
+    binding["spec"]["validationActions"] = ["Deny"]
+    rule = {"expression": "object.metadata.name.matches('^$')", "messageExpression": "'canary-' + request.namespace"}
+    site.cluster.apply([merge(policy, {"spec": {"validations": [rule]}}), binding])
+
+    def denials() -> list[Any]:
+        findings = site.judged(restarts.check_policies, "quoting", Impact.REHEARSE).findings
+        return [f for f in findings if f.verdict is Verdict.FAILED and f.subject.startswith("Deployment")]
+
+    (finding,) = eventually(denials, timeout=120)
+    assert "canary" not in str(finding)
+    env = {
+        "PATH": f"{kubectl.parent}:{os.defpath}",
+        "HOME": str(site.base),
+        "KUBECONFIG": str(site.cluster.state.kubeconfig),
+    }
+    done = _process.run(["sh", "-c", finding.remedy.split("`")[1]], env=env, timeout=120, check=False)
+    assert "canary-quoting" in done.stderr
+
+
+def test_the_remedy_of_a_terminating_claim_keeps_the_pod_and_its_volume(site: Site) -> None:
+    name, claim_name = "rescued", "data-db-0"
+    objects = {obj["kind"]: obj for obj in site.moved(GOOD, name)}
+    volume = {"spec": {"claimRef": {"name": claim_name}, "persistentVolumeReclaimPolicy": "Delete"}}
+    spec = {"serviceName": "db", "volumeClaimTemplates": [objects["PersistentVolumeClaim"]]}
+    database = merge(objects["DaemonSet"], {"kind": "StatefulSet", "metadata": {"name": "db"}, "spec": spec})
+    site.cluster.apply([objects["Namespace"], merge(objects["PersistentVolume"], volume), database])
+    pods, claims, volumes = (
+        site.cluster.resource("v1", k) for k in ("Pod", "PersistentVolumeClaim", "PersistentVolume")
+    )
+
+    def running() -> set[str]:
+        return {pod["metadata"]["uid"] for pod in pods.list(name) if pod["status"]["phase"] == "Running"}
+
+    original = eventually(running, timeout=300)
+    claims.delete(claim_name, name)
+    assert site.verdict(restarts.check_objects, name, Impact.OBSERVE) is Verdict.FAILED
+
+    saved = claims.get(claim_name, name)
+    volumes.patch(name, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    claims.patch(claim_name, {"metadata": {"finalizers": None}}, name)
+    eventually(lambda: volumes.get(name)["status"]["phase"] == "Released", timeout=120)
+    volumes.patch(name, {"spec": {"claimRef": {"uid": None}}})
+    claims.create(
+        {"metadata": {key: saved["metadata"][key] for key in ("name", "labels")}, "spec": saved["spec"]}, name
+    )
+
+    eventually(lambda: claims.get(claim_name, name)["status"]["phase"] == "Bound", timeout=120)
+    assert (running(), site.verdict(restarts.check_objects, name, Impact.OBSERVE)) == (original, Verdict.PASSED)
+    pods.delete("db-0", name)
+    eventually(lambda: running() - original, timeout=120)
+    assert claims.get(claim_name, name)["spec"]["volumeName"] == name
 
 
 def _pod_variants() -> Iterator[Json]:

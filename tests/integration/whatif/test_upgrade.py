@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.model import Impact
 from pytest_k8sha.reports import load
 from pytest_k8sha.whatif.upgrade import removed_apis
+from pytest_k8sha.whatif.upgrade.api_usage import LAST_APPLIED
+from pytest_k8sha.whatif.upgrade.node_labels import CONTROL_PLANE, MASTER
 from tests.conftest import kept
 from tests.integration.commands import ROOT, Home
 
@@ -40,12 +44,15 @@ def test_the_server_serves_no_api_that_the_table_lists_as_removed(home):
     assert {(r.successor, r.plural) for r in removals if r.is_converted} <= served
 
 
-def test_a_new_cluster_passes_and_each_mutant_fails_on_the_cluster_and_its_twin(home):
+def test_a_new_cluster_passes_and_each_mutant_fails_on_the_cluster_and_its_twin_until_its_remedy(home):
     good = check(home, "1.35")
     assert [result.verdict for result in good.values()] == ["passed"] * 4, good
     cluster = home.kept("lab", Impact.DISRUPT)
     cluster.await_namespace("kube-system")
     cluster.apply([obj for mutant in MUTANTS for obj in mutant.overlay])
+    old = {"apiVersion": "storage.k8s.io/v1alpha1", "kind": "VolumeAttributesClass"}
+    applied = {LAST_APPLIED: json.dumps(old)}
+    cluster.resource(*old.values()).patch("fast", {"metadata": {"annotations": applied}})
     live, twin = check(home, "1.35"), check(home, "1.35", "twin")
     assert {mutant.checks[0] for mutant in MUTANTS} == good.keys()
     for mutant in MUTANTS:
@@ -53,3 +60,16 @@ def test_a_new_cluster_passes_and_each_mutant_fails_on_the_cluster_and_its_twin(
             assert any(all(part in text for part in mutant.says) for text in findings(result)), result
     assert any("v1alpha1 volumeattributesclasses" in text for text in findings(live["AVL-UPG-001"]))
     assert any("deprecated_apis" in text for text in findings(twin["AVL-UPG-001"], "not evaluated"))
+
+    # The remedies: remove the traces of a retired client, and select the label that replaces the obsolete one.
+    classes = cluster.resource("storage.k8s.io/v1", "VolumeAttributesClass")
+    (finding,) = [f for f in live["AVL-UPG-001"].findings if f.subject == "VolumeAttributesClass fast"]
+    entries = [e for e in classes.get("fast")["metadata"]["managedFields"] if "alpha" not in e["apiVersion"]]
+    annotations = {key: None for key in applied if key in finding.remedy}
+    classes.patch("fast", {"metadata": {"managedFields": entries, "annotations": annotations}})
+    cluster.resource("v1", "Node").patch("node-0", {"metadata": {"labels": {CONTROL_PLANE: ""}}})
+    selector = {"scheduling": {"nodeSelector": {MASTER: None, CONTROL_PLANE: ""}}}
+    cluster.resource("node.k8s.io/v1", "RuntimeClass").patch("system", selector)
+    corrected = check(home, "1.35")
+    assert corrected["AVL-UPG-004"].verdict == "passed"
+    assert not any(finding.subject in text for text in findings(corrected["AVL-UPG-001"]))

@@ -9,7 +9,16 @@ from pytest_k8sha.kube.discovery import Kind
 from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.tenancy.network import policy
 from pytest_k8sha.tenancy.network.rules import Rules
-from pytest_k8sha.whatif.change import connections, endpoints, manifests, merging, pruning, rollouts
+from pytest_k8sha.whatif.change import (
+    connections,
+    deletions,
+    endpoints,
+    manifests,
+    merging,
+    pruning,
+    recreation,
+    rollouts,
+)
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.states import Rehearsal, State
@@ -43,8 +52,8 @@ def state(*policies, unread=(), **objects):
     return State(ClusterSnapshot("x", "v1.34.0", "", objects, dict.fromkeys(unread, "403")), Rules(parsed))
 
 
-def verdicts(module, before, after, *arguments, deleted=()):
-    rehearsal = Rehearsal(before, after, pruning.Pruning("", list(deleted), []))
+def verdicts(module, before, after, *arguments, deleted=(), **fields):
+    rehearsal = Rehearsal(before, after, pruning.Pruning("", list(deleted), []), **fields)
     return [str(effect.verdict) for effect in module.effects(rehearsal, *arguments)]
 
 
@@ -159,3 +168,81 @@ def test_a_reference_to_an_unreadable_secret_is_unknown_unless_the_secret_is_pru
     assert verdicts(rollouts, after, after) == []
     assert verdicts(rollouts, after, after, deleted=keyed(obj("login", "Secret"))) == ["failed"]
     assert verdicts(rollouts, state(pods=needy), state(pods=needy)) == [], "it was missing before"
+
+
+@pytest.mark.parametrize(
+    ("resource", "expected"),
+    [
+        (obj("jobs", "Queue"), "failed"),
+        (obj("db", "ServiceMonitor"), "failed"),
+        (obj("db", "Cluster", "logs"), "failed"),
+        (obj("db", "Cluster"), "inconclusive"),
+        (obj("db-login", "SealedSecret"), "inconclusive"),
+        (obj("tls", "Certificate", spec={"secretName": "db-login"}), "inconclusive"),
+        (obj("all", "ClusterExternalSecret", "", {"externalSecretName": "db-login"}), "inconclusive"),
+        (obj("chart", "HelmRelease", "logs", {"targetNamespace": "shop"}), "inconclusive"),
+    ],
+)
+def test_only_a_related_custom_resource_may_provide_a_missing_secret(resource, expected):
+    after = state(pods=[pod("a", container={"envFrom": [{"secretRef": {"name": "db-login"}}]})])
+    assert verdicts(rollouts, state(pods=[pod("a")]), after, custom_resources=[resource]) == [expected]
+
+
+def test_a_job_needs_its_references_only_if_the_change_runs_it():
+    template = pod("a", container={"envFrom": [{"secretRef": {"name": "login"}}]})
+    job = obj("migrate", "Job", spec={"template": template}) | {"apiVersion": "batch/v1"}
+    before, after = state(jobs=[job], secrets=[obj("login", "Secret")]), state(jobs=[job])
+    assert verdicts(rollouts, before, after) == []
+    assert verdicts(rollouts, before, after, changed={Key.of(job)}) == ["failed"]
+
+
+def test_a_pull_secret_that_the_change_prunes_or_newly_lacks_is_inconclusive():
+    private, secret = pod("a"), obj("registry", "Secret")
+    private["spec"]["imagePullSecrets"] = [{"name": "registry"}]
+    public, complete, lacking = state(pods=[pod("a")]), state(pods=[private], secrets=[secret]), state(pods=[private])
+    assert verdicts(rollouts, complete, lacking, deleted=keyed(secret)) == ["inconclusive"]
+    assert verdicts(rollouts, public, lacking) == ["inconclusive"]
+    assert verdicts(rollouts, public, complete) == verdicts(rollouts, lacking, lacking) == []
+
+
+@pytest.mark.parametrize(("priority", "fails"), [(0, True), (-1, False)])
+def test_a_placeholder_may_be_preempted(priority, fails):
+    victim = pod("a")
+    victim["spec"]["priority"] = priority
+    assert ("failed" in verdicts(rollouts, state(pods=[victim]), state(), preempted={"a"})) is fails
+
+
+@pytest.mark.parametrize(("replicas", "expected"), [(1, 7), (None, 7), (0, 0)])
+def test_an_autoscaled_workload_keeps_its_replicas_unless_it_is_scaled_to_zero(replicas, expected):
+    live, desired = (obj("db", "StatefulSet", spec={"replicas": count}) for count in (7, replicas))
+    assert merging.applied(live, None, desired, autoscaled=True)["spec"]["replicas"] == expected
+
+
+FLUX, SYNC = "kustomize.toolkit.fluxcd.io", "argocd.argoproj.io/sync-options"
+
+
+@pytest.mark.parametrize(
+    ("marks", "if_invalid", "always"),
+    [
+        ({}, False, False),
+        ({f"{FLUX}/force": "Enabled"}, True, False),
+        ({f"{FLUX}/force": "true"}, False, False),
+        ({f"{FLUX}/name": "forced", f"{FLUX}/namespace": "shop"}, True, False),
+        ({f"{FLUX}/name": "other", f"{FLUX}/namespace": "shop"}, False, False),
+        ({SYNC: "Replace=true"}, False, False),
+        ({SYNC: "Force=true"}, True, False),
+        ({SYNC: "Force=true, Replace=true"}, True, True),
+        ({"argocd.argoproj.io/hook": "PreSync"}, True, False),
+        ({"helm.sh/hook": "pre-upgrade"}, True, False),
+    ],
+)
+def test_recreation_follows_the_deployment_tool(marks, if_invalid, always):
+    service = obj("web", labels=marks, annotations=marks)
+    source = state(**{f"kustomizations.{FLUX}": [obj("forced", "Kustomization", spec={"force": True})]}).snapshot
+    assert (recreation.if_invalid(service, service, source), recreation.always(service)) == (if_invalid, always)
+
+
+@pytest.mark.parametrize(("kind", "fails"), [("Service", True), ("StatefulSet", True), ("RoleBinding", False)])
+def test_recreation_fails_if_it_loses_pods_or_addresses(kind, fails):
+    cluster = state(objects=[obj("a", kind)])
+    assert ("failed" in verdicts(deletions, cluster, cluster, recreated={Key.of(obj("a", kind))})) is fails

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -208,3 +209,35 @@ def test_a_label_goes_away_if_the_newer_nodes_of_its_pool_lack_it(pools, expecte
     old, new = ({"eks.amazonaws.com/nodegroup": pool} if pool else {} for pool in pools)
     nodes = node(33, {**old, "disk": "ssd"}), node(34, new, "y")
     assert verdict(checks.judge_labels, upgrade(34, 35, *nodes, deployment(nodeSelector={"disk": "ssd"}))) == expected
+
+
+def pool_node(name, pool, manager="", disk="ssd"):
+    obj = node(34, ({"karpenter.sh/nodepool": pool} if pool else {}) | ({"disk": disk} if manager else {}), name)
+    if manager:
+        fields = {"f:metadata": {"f:labels": {"f:disk": {}}}}
+        obj["metadata"]["managedFields"] = [{"manager": manager, "fieldsV1": fields}]
+    return obj
+
+
+BY_HAND = pool_node("x", "a", "kubectl-label")
+
+
+@pytest.mark.parametrize(
+    ("nodes", "on_cluster", "on_copy"),
+    [
+        ([BY_HAND, pool_node("y", "a")], "failed", "inconclusive"),
+        ([BY_HAND, pool_node("y", "a"), pool_node("z", "b", "kubelet", "hdd")], "failed", "inconclusive"),
+        ([BY_HAND, pool_node("y", "a"), pool_node("z", "b", "kubelet")], "inconclusive", "inconclusive"),
+        ([BY_HAND, pool_node("y", "a", "kubectl-label")], "inconclusive", "passed"),
+        ([BY_HAND, pool_node("y", "a", "kubelet")], "passed", "passed"),
+        ([pool_node("x", "a", "nfd-master"), pool_node("y", "a")], "passed", "passed"),
+        ([pool_node("x", "", "kubectl-label"), pool_node("y", "")], "passed", "passed"),
+    ],
+)
+def test_a_label_from_kubectl_is_lost_when_a_pool_replaces_the_node(nodes, on_cluster, on_copy):
+    plan = upgrade(34, 35, *nodes, deployment(nodeSelector={"disk": "ssd"}))
+    assert verdict(checks.judge_labels, replace(plan, original_nodes=nodes)) == on_cluster
+    assert verdict(checks.judge_labels, plan) == on_copy
+    assert (
+        verdict(checks.judge_labels, replace(upgrade(34, 35, *nodes, deployment()), original_nodes=nodes)) == "passed"
+    )

@@ -13,10 +13,10 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.errors import ApiError, Inconclusive
 from pytest_k8sha.kube.patches import merge
 from pytest_k8sha.workloads import owners, pod_quotas, pod_resources
-from pytest_k8sha.workloads.model import Inventory, RuleResult, Workload
+from pytest_k8sha.workloads.model import HOST, ZONE, Inventory, RuleResult, Workload
 from pytest_k8sha.workloads.pod_references import references
 from pytest_k8sha.workloads.restarts import next_pods, registries, required_objects
 from pytest_k8sha.workloads.restarts.admission import ENFORCE, Admission
@@ -44,7 +44,7 @@ def node(name: str, cpu: str = "2", **spec: Any) -> Json:
         "Node",
         name,
         "",
-        metadata={"labels": {"zone": name}},
+        metadata={"labels": {"zone": name, ZONE: name}},
         spec=spec,
         status={"allocatable": {"cpu": cpu, "pods": "9"}},
     )
@@ -71,7 +71,8 @@ class Setup:
             return [o for o in (obj("Namespace", "shop", ""), *objects) if o["kind"] == kind]
 
         lists = {"pods": listed("", "Pod"), "nodes": listed("", "Node"), "limits": listed("", "LimitRange")}
-        inventory = Inventory(workloads=[*map(Workload, listed("", "StatefulSet"))], objects=listed, **lists)
+        workloads = [Workload(o) for kind in ("StatefulSet", "Deployment") for o in listed("", kind)]
+        inventory = Inventory(workloads=workloads, replica_sets=listed("", "ReplicaSet"), objects=listed, **lists)
         inventory = owners.complete(inventory, lambda _: None)
         self.lookup, self.pod = Lookup(listed), next(next_pods.predict(inventory, bool))
         self.placement = Placement(inventory, self.lookup)
@@ -185,6 +186,118 @@ def test_a_webhook_that_admits_dns_must_not_need_it(policy: str, expected: str) 
     webhook = {"name": "w", "rules": POD_RULES, "objectSelector": {"matchLabels": labels}}
     hook = Hook("w", webhook, (server,), obj("Namespace", "shop", ""), obj("Service", "w"))
     assert codes(ColdStart(Setup(workload).lookup, [hook], [dns, server], []).results(())) == [expected] * 2
+
+
+def owned_by(kind: str, name: str) -> Json:
+    return {"ownerReferences": [{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": name, "controller": True}]}
+
+
+@pytest.mark.parametrize(
+    ("folder", "arguments", "expected"),
+    [
+        ("nfs.csi.k8s.io", [], "cold-start-cycle"),
+        ("csi-nfsplugin", ["--drivername=nfs.csi.k8s.io"], "cold-start-cycle"),
+        ("csi-nfsplugin", [], "inconclusive"),
+        ("example.com", [], "inconclusive"),
+        ("csi-disk", ["--drivername=disk.example.com"], "passed"),
+    ],
+)
+def test_a_csi_driver_is_known_by_its_folder_or_its_arguments(folder: str, arguments: list[str], expected: str) -> None:
+    volumes = [{"hostPath": {"path": f"/var/lib/kubelet/{path}"}} for path in (f"plugins/{folder}", "plugins_registry")]
+    labels, spec = {"app": "csi"}, {"volumes": volumes, "containers": [container(args=arguments)]}
+    plugin = obj("Pod", "csi-a", metadata={"labels": labels, **owned_by("DaemonSet", "csi")}, spec=spec)
+    workload, server = running(volumes=[{"name": "data", "csi": {"driver": "nfs.csi.k8s.io"}}])
+    webhook = {"name": "w", "rules": POD_RULES, "objectSelector": {"matchLabels": labels}}
+    hook = Hook("w", webhook, (server,), obj("Namespace", "shop", ""), obj("Service", "w"))
+    lookup = Setup(workload, obj("CSIDriver", "nfs.csi.k8s.io", ""), obj("CSIDriver", "disk.example.com", "")).lookup
+    assert codes(ColdStart(lookup, [hook], [plugin, server], []).results(())) == [expected] * 2
+
+
+def node_groups(*sizes: int) -> Json:
+    status = "".join(f"cloudProviderTarget={size} (minSize=0, maxSize=9)" for size in sizes)
+    return obj("ConfigMap", "cluster-autoscaler-status", data={"status": status})
+
+
+TWO_ZONES = [{"key": ZONE, "operator": "In", "values": ["a", "b"]}]
+POOL = obj("NodePool", "default", "", spec={"template": {"spec": {"requirements": TWO_ZONES}}})
+
+
+@pytest.mark.parametrize(
+    ("autoscaler", "key", "values", "expected"),
+    [
+        (POOL, ZONE, "b", "inconclusive"),
+        (POOL, ZONE, "c", "volume-affinity"),
+        (POOL, "topology.ebs.csi.aws.com/zone", "b", "inconclusive"),
+        (POOL, "topology.ebs.csi.aws.com/zone", "c", "volume-affinity"),
+        (POOL, "topology.topolvm.io/node", "x", "volume-affinity"),
+        (POOL, HOST, "x y", "volume-affinity"),
+        (node_groups(1), ZONE, "b", "volume-affinity"),
+        (node_groups(1, 0), ZONE, "b", "inconclusive"),
+        (node_groups(), ZONE, "b", "inconclusive"),
+        (node_groups(), "openebs.io/nodename", "x", "volume-affinity"),
+    ],
+)
+def test_a_new_node_must_reach_the_volume(autoscaler: Json, key: str, values: str, expected: str) -> None:
+    terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": values.split()}]}]
+    setup = Setup(
+        *running(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]),
+        obj("PersistentVolumeClaim", "data", spec={"volumeName": "v"}),
+        obj("PersistentVolume", "v", "", spec={"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}),
+        node("a"),
+        autoscaler,
+    )
+    assert codes(setup.placement.matching(setup.pod)) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "expected"), [("gke.io/optimize-utilization-scheduler", "node-labels"), ("other", "not evaluated")]
+)
+def test_a_profile_of_the_default_scheduler_is_judged(scheduler: str, expected: str) -> None:
+    setup = Setup(*running(schedulerName=scheduler, nodeSelector={"zone": "b"}), node("a"))
+    assert codes(setup.placement.matching(setup.pod)) == [expected]
+
+
+def test_an_older_replica_set_needs_its_secret_while_it_has_pods() -> None:
+    old, new = ({"containers": [container(envFrom=sources)]} for sources in ([{"secretRef": {"name": "old"}}], []))
+    deployment = obj("Deployment", "web", apiVersion="apps/v1", spec={"template": {"spec": new}})
+    revision = obj("ReplicaSet", "web-1", metadata=owned_by("Deployment", "web"), spec={"template": {"spec": old}})
+    pod = obj("Pod", "web-1-a", metadata=owned_by("ReplicaSet", "web-1"), spec=old)
+    assert Setup(deployment, revision, pod).secrets() == ["missing-object:Secret/old"]
+    assert Setup(deployment, revision).secrets() == ["passed"]
+
+
+INJECTOR = obj("MutatingWebhookConfiguration", "m", "", webhooks=[{"name": "m", "rules": POD_RULES}])
+
+
+def test_a_pull_secret_outside_the_template_counts_if_a_webhook_injects_it() -> None:
+    def verdict(*objects: Json, admitted: Json | None = None) -> list[str]:
+        setup = Setup(obj("Secret", "app"), *objects)
+        admission = Admission(setup.lookup, 34, (lambda pod: merge(pod, admitted)) if admitted else None)
+        return codes(required_objects.pull_secrets(admission, setup.pod))
+
+    injected, failed = {"spec": {"imagePullSecrets": [{"name": "app"}, {"name": "mesh"}]}}, ["missing-pull-secret:mesh"]
+    assert verdict(INJECTOR, *running(injected, imagePullSecrets=[{"name": "app"}])) == failed
+    assert verdict(*running(injected)) == ["passed"], "the service account no longer lists it"
+    assert verdict(INJECTOR, *running(injected)) == ["inconclusive"]
+    assert verdict(INJECTOR, *running(injected), admitted=injected) == failed
+    assert verdict(INJECTOR, *running(injected), admitted={"spec": {}}) == ["passed"]
+    assert verdict(INJECTOR, *running(injected), obj("Secret", "mesh")) == ["passed"]
+
+
+def refused(status: int, message: str) -> list[RuleResult]:
+    def dry_run(_pod: Json) -> Json:
+        raise ApiError(status, method="POST", path="/pods", message=message)
+
+    setup = Setup(INJECTOR, *running())
+    return list(Admission(setup.lookup, 34, dry_run).configured(setup.pod))
+
+
+def test_a_mutating_webhook_can_deny_a_pod_and_its_text_is_not_recorded() -> None:
+    results = refused(400, 'admission webhook "m" denied the request: DSN is canary')
+    assert codes(results) == ["denied:webhook/m"]
+    with pytest.raises(Inconclusive, match='webhook "m"') as error:
+        refused(500, 'Internal error occurred: failed calling webhook "m": cannot parse canary')
+    assert "canary" not in f"{results} {error.value}"
 
 
 def image_verdict(image: str, allowed: list[str], credentials: dict[str, str] | None = None) -> str:
