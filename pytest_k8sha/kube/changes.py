@@ -10,7 +10,9 @@ from pytest_k8sha.fix import Change
 from pytest_k8sha.kube.objects import controller
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
+
+    ObjectsOfKind = Callable[[str, str], Iterable[Mapping[str, Any]]]
 
 
 @dataclass(frozen=True)
@@ -27,6 +29,10 @@ class DeploymentTool:
     """Whether an object is exempt from the tool's pruning."""
     is_hook: Callable[[Mapping[str, Any]], bool] = lambda _: False
     """Whether an object is a step of a deployment, and not a part of its result."""
+    always_recreates: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """Whether every change to a manifest deletes the object and creates it again."""
+    recreates_if_invalid: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], bool] = lambda *_: False
+    """Whether it does so if the API server rejects the update as invalid. It gets the manifest and the live object."""
 
 
 DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("deployment_tools")

@@ -14,7 +14,7 @@ from pytest_k8sha.whatif.outcomes import CAPACITY, Shortage
 from pytest_k8sha.whatif.replicas import accepts
 from pytest_k8sha.workloads import pod_resources
 from pytest_k8sha.workloads.model import HOST, ZONE
-from pytest_k8sha.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.workloads.new_nodes import NewNodes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -64,12 +64,11 @@ class Capacity:
         # Pods that only lack room come first. They would spread over the nodes that are tried for the others.
         constrained = {r: None for r in self._pending if unschedulable.rule_in(self._state.pending[r])}
         placed = self._add_nodes([r for r in self._pending if r not in constrained]) | self._add_nodes([*constrained])
-        autoscalers = NodeAutoscalers(self._source.inventory)
         autoscaler = {}
         for workload, replica in {replica.workload: replica for replica in self._pending}.items():
             effect = effects[workload]
             effect.cause = self._pending[replica]
-            autoscaler[workload] = self._autoscaler(autoscalers, replica, helps=replica in placed)
+            autoscaler[workload] = self._autoscaler(replica, helps=replica in placed)
             effect.mitigation = effect.mitigation or autoscaler[workload]
             if replica in lacked_room and effect.cause.code != CAPACITY:
                 continue
@@ -175,13 +174,19 @@ class Capacity:
             planned.append(replica)
         return [node for node, _ in nodes], planned
 
-    def _autoscaler(self, autoscalers: NodeAutoscalers, replica: Replica, *, helps: bool) -> str:
+    @cached_property
+    def _new_nodes(self) -> NewNodes:
+        return NewNodes(self._source.inventory)
+
+    def _autoscaler(self, replica: Replica, *, helps: bool) -> str:
         """Names the node autoscaler that may make room for a pod. ``helps``: a node of an existing type did."""
         if not helps and self._pending[replica].code not in {CAPACITY, "node-affinity"}:
             return ""
         zones = set() if helps else self._lost_zones
         spec = {key: value for key, value in replica.pod["spec"].items() if key != "nodeName"}
-        for name, autoscaler in autoscalers.by_name.items():
+        if not (helps or self._new_nodes.offer(spec, self._source.constraints(replica)[1:])):
+            return ""
+        for name, autoscaler in self._new_nodes.autoscalers.by_name.items():
             growth = autoscaler.growth(spec, ZONE if zones else HOST, zones, 1)
             if growth.domains or growth.possibly or (helps and autoscaler.has_unknown_groups):
                 return f"{name} may add nodes"

@@ -127,8 +127,7 @@ class Source:
             claim = self.find("persistentvolumeclaims", name, replica.namespace)
             volume = self.find("persistentvolumes", value_at(claim, "spec.volumeName"))
             if required := value_at(volume, "spec.nodeAffinity.required"):
-                affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
-                constraints.append({"affinity": affinity, "tolerations": [{"operator": "Exists"}]})
+                constraints.append({**node_affinity.requiring(required), "tolerations": [{"operator": "Exists"}]})
         return constraints
 
     def matching(self, *constraints: Object) -> frozenset[str]:

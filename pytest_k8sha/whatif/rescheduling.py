@@ -10,7 +10,7 @@ from pytest_k8sha.kube.objects import name_of
 from pytest_k8sha.whatif import stateful_sets, unschedulable
 from pytest_k8sha.whatif.admission import other_scheduler
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, Effect
-from pytest_k8sha.workloads import pod_quotas, pod_resources
+from pytest_k8sha.workloads import node_affinity, pod_quotas, pod_resources
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
@@ -93,8 +93,7 @@ class Rescheduling:
         manifest = self.admission.manifest(replica)
         if node := replica.template.get("nodeName"):  # such a pod bypasses the scheduler, and so ignores a cordon
             term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-            required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-            pinned = {"affinity": {"nodeAffinity": required}, "tolerations": [{"operator": "Exists"}]}
+            pinned = {**node_affinity.requiring({"nodeSelectorTerms": [term]}), "tolerations": [{"operator": "Exists"}]}
             return {**manifest, "spec": {**manifest["spec"], **pinned}}
         return manifest
 

@@ -25,7 +25,7 @@ _VOLUME_PIN = re.compile(r"(.*[/.])?(node|host)-?(name|id)?|metadata\.name", re.
 
 class NewNodes:
     def __init__(self, inventory: Inventory) -> None:
-        self._autoscalers = NodeAutoscalers(inventory)
+        self.autoscalers = NodeAutoscalers(inventory)
         self._zones = {labels_of(node).get(ZONE, "") for node in (*inventory.nodes, *inventory.resting)}
 
     def offer(self, spec: Object, volumes: Iterable[Object]) -> str:
@@ -39,11 +39,11 @@ class NewNodes:
         needs = {HOST: anywhere | affinity if all(terms) else anywhere}
         if not all(any(map(self._has_zone, alternatives)) for alternatives in zonal):
             needs[ZONE] = anywhere  # it is not enough to enlarge a node group in another zone
-        for name, autoscaler in self._autoscalers.by_name.items():
+        for name, autoscaler in self.autoscalers.by_name.items():
             growths = (autoscaler.growth(pod, key, (), 1) for key, pod in needs.items())
             if all(growth.domains or growth.possibly for growth in growths) or autoscaler.has_unknown_groups:
                 return f"{name} may add nodes"
-        return self._autoscalers.forbidden
+        return self.autoscalers.forbidden
 
     def _has_zone(self, term: Term) -> bool:
         return any(all(node_affinity.holds(rule, {ZONE: zone}) for rule in term) for zone in self._zones)

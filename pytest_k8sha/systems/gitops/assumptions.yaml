@@ -11,5 +11,8 @@ assumed:
   flux:
     is: [kustomize.toolkit.fluxcd.io/name, kustomize.toolkit.fluxcd.io/namespace, helm.toolkit.fluxcd.io/name, helm.toolkit.fluxcd.io/namespace]
     says: name the Kustomization or HelmRelease that manages an object
+  recreation:
+    is: [argocd.argoproj.io/sync-options, kustomize.toolkit.fluxcd.io/force]
+    says: decide whether an object is deleted and created again instead of being updated
 not_judged:
-- pruning; the systems Argo CD ApplicationSet and Flux judge the sync status and suspension
+- the sync status and suspension, which the systems Argo CD ApplicationSet and Flux judge

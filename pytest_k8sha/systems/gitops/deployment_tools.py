@@ -5,10 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.kube.changes import DeploymentTool
-from pytest_k8sha.kube.objects import annotations_of, group_of, labels_of
+from pytest_k8sha.kube.objects import annotations_of, group_of, labels_of, value_at
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    from pytest_k8sha.kube.changes import ObjectsOfKind
+
+_KUSTOMIZE = "kustomize.toolkit.fluxcd.io"
 
 
 def _application(obj: Mapping[str, Any]) -> str:
@@ -21,6 +25,21 @@ def _application(obj: Mapping[str, Any]) -> str:
     if not application and "argocd-controller" in writers:
         application = labels_of(obj).get("app.kubernetes.io/instance", "")
     return f"Argo CD Application {application}" if application else ""
+
+
+def _sync_options(obj: Mapping[str, Any]) -> set[str]:
+    return set(map(str.strip, annotations_of(obj).get("argocd.argoproj.io/sync-options", "").split(",")))
+
+
+def _argo_replaces(manifest: Mapping[str, Any]) -> bool:
+    """``Replace=true`` alone is an update."""
+    is_exempt = manifest["kind"] in {"Namespace", "CustomResourceDefinition"}
+    return {"Force=true", "Replace=true"} <= _sync_options(manifest) and not is_exempt
+
+
+def _argo_forces(manifest: Mapping[str, Any], *_: object) -> bool:
+    options = _sync_options(manifest)
+    return "Force=true" in options and "ServerSideApply=true" not in options
 
 
 def _flux_source(obj: Mapping[str, Any]) -> str:
@@ -40,12 +59,25 @@ def _flux_keeps(obj: Mapping[str, Any]) -> bool:
     return any(metadata.get(f"kustomize.toolkit.fluxcd.io/{key}") == "disabled" for key in ("prune", "reconcile"))
 
 
+def _flux_forces(manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind) -> bool:
+    if "helm.toolkit.fluxcd.io/name" in labels_of(live):  # that controller ignores the annotation
+        return False
+    marks = (read(obj).get(f"{_KUSTOMIZE}/force") for obj in (manifest, live) for read in (labels_of, annotations_of))
+    return any(str(mark).lower() == "enabled" for mark in marks) or any(
+        value_at(obj, "spec.force") is True
+        and all(labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key] for key in ("namespace", "name"))
+        for obj in objects(_KUSTOMIZE, "Kustomization")
+    )
+
+
 DEPLOYMENT_TOOLS = [
     DeploymentTool(
         _application,
         reconciles=True,
-        keeps=lambda obj: "Prune=false" in annotations_of(obj).get("argocd.argoproj.io/sync-options", ""),
+        keeps=lambda obj: "Prune=false" in _sync_options(obj),
         is_hook=lambda obj: "argocd.argoproj.io/hook" in annotations_of(obj),
+        always_recreates=_argo_replaces,
+        recreates_if_invalid=_argo_forces,
     ),
-    DeploymentTool(_flux_source, reconciles=True, keeps=_flux_keeps),
+    DeploymentTool(_flux_source, reconciles=True, keeps=_flux_keeps, recreates_if_invalid=_flux_forces),
 ]

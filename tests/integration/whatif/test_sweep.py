@@ -104,6 +104,10 @@ Case("tight", "ab").run([0, 0, 1, 1], cpu="2").budget(maxUnavailable=1)
 Case("rivals", "ab").run([0], cpu="2").run([0], "rival", cpu="2").run([1], "resident", cpu="2")
 Case("autoscaled", "ab").run([0, 1], cpu="3")
 add("karpenter.sh/v1", "NodePool", "pool", spec={"template": {"metadata": {"labels": {"pool": "autoscaled"}}}})
+Case("local", "ab").run([1], cpu="3", zonal=True).run([0], "urgent", cpu="3", priorityClassName="urgent", priority=10)
+ON_ITS_NODE = {"matchExpressions": [{"key": HOST, "operator": "In", "values": ["local-1"]}]}
+SNAPSHOT["persistentvolumes"][-1]["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"] = [ON_ITS_NODE]
+add("karpenter.sh/v1", "NodePool", "local", spec={"template": {"metadata": {"labels": {"pool": "local"}}}})
 Case("preempted", "ab").run([1], cpu="3").run([0], "urgent", cpu="3", priorityClassName="urgent", priority=10)
 add("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=10)
 Case("bare").run([0], kind="")
@@ -188,6 +192,7 @@ def app(outcome):
         ("apart", 2, "pod-anti-affinity", "passed"),
         ("full", 2, "insufficient-capacity", "failed"),
         ("autoscaled", 1, "insufficient-capacity", "inconclusive"),
+        ("local", 0, "insufficient-capacity", "failed"),
         ("preempted", 0, "insufficient-capacity", "failed"),
         ("bare", 0, "no-controller", "failed"),
         ("tolerant", 0, "tolerates-lost-node", "failed"),
