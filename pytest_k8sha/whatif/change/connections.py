@@ -19,6 +19,7 @@ from pytest_k8sha.tenancy.network.evaluate import selects
 from pytest_k8sha.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.tenancy.network.port_ranges import PortRange
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
+from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ class _Network:
 def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Effect]:
     """One effect for each pair of namespaces and outcome. ``teams`` has the team of each namespace."""
     rehearsal.require("networkpolicies.networking.k8s.io")
-    for key in sorted({*rehearsal.custom_resources, *rehearsal.pruning.deleted}):
+    for key in sorted({*map(Key.of, rehearsal.custom_resources), *rehearsal.pruning.deleted}):
         if any(
             key.group in {addon.group, addon.aggregated_group} - {""} and key.kind in addon.kinds
             for addon in NETWORK_ADDONS

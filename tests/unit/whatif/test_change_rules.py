@@ -246,3 +246,8 @@ def test_recreation_follows_the_deployment_tool(marks, if_invalid, always):
 def test_recreation_fails_if_it_loses_pods_or_addresses(kind, fails):
     cluster = state(objects=[obj("a", kind)])
     assert ("failed" in verdicts(deletions, cluster, cluster, recreated={Key.of(obj("a", kind))})) is fails
+
+
+def test_a_changed_policy_of_a_network_plugin_is_inconclusive():
+    changed = {**obj("p", "CiliumNetworkPolicy"), "apiVersion": "cilium.io/v2"}
+    assert verdicts(connections, state(), state(), {}, custom_resources=[changed]) == ["inconclusive"]
