@@ -8,13 +8,17 @@ from __future__ import annotations
 
 import copy
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.model import METADATA_SERVICE, nonce
+from pytest_k8sha.tenancy import admitted_pods
+from pytest_k8sha.tenancy.admitted_pods import Fields
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
+    from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.tenancy.tenant import Tenant
 
     Manifest = dict[str, Any]
@@ -33,8 +37,24 @@ SAFE: dict[str, Any] = {
 
 def image(tenant: Tenant) -> str:
     """An image that this tenant may use."""
-    registry = (tenant.expects.registries or [REGISTRY])[0]
-    return f"{registry.rstrip('/')}/{IMAGE}"
+    return _fields(tenant).image
+
+
+def _fields(tenant: Tenant) -> Fields:
+    labels, registries = tenant.expects.labels, tenant.expects.registries
+    if not (labels or registries) and tenant.cluster.state.provider == "twin":
+        return _copied_fields(tenant.cluster, tenant.namespace)
+    return Fields(labels, f"{(registries or [REGISTRY])[0].rstrip('/')}/{IMAGE}")
+
+
+@lru_cache(maxsize=4096)
+def _copied_fields(cluster: Cluster, namespace: str) -> Fields:
+    def build(fields: Fields) -> Manifest:
+        containers = [{"name": "main", "image": fields.image, "securityContext": SAFE}]
+        spec = {"automountServiceAccountToken": False, "containers": containers}
+        return {"metadata": {"name": nonce("pod"), "labels": fields.labels}, "spec": spec}
+
+    return admitted_pods.find(cluster, namespace, Fields({}, REGISTRY + IMAGE), build)
 
 
 def container(tenant: Tenant, name: str = "main", **fields: Any) -> Manifest:
@@ -50,7 +70,7 @@ def pod(tenant: Tenant, *, name: str = "", labels: dict[str, str] | None = None,
         "metadata": {
             "name": name or nonce("pod"),
             "namespace": tenant.namespace,
-            "labels": {**tenant.expects.labels, **(labels or {})},
+            "labels": {**_fields(tenant).labels, **(labels or {})},
         },
         "spec": {
             "automountServiceAccountToken": False,
@@ -69,7 +89,7 @@ def deployment(tenant: Tenant, *, name: str = "", template: Manifest | None = No
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": {"name": app_name, "namespace": tenant.namespace, "labels": dict(tenant.expects.labels)},
+        "metadata": {"name": app_name, "namespace": tenant.namespace, "labels": dict(_fields(tenant).labels)},
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": {"app.kubernetes.io/name": app_name}},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from pytest_k8sha._moved import keep_earlier_names
@@ -13,9 +14,10 @@ from pytest_k8sha.model import nonce
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, forbid_right, review
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import grants
-from pytest_k8sha.tenancy.access import Pair, pairs_of_tenants
+from pytest_k8sha.tenancy import bound_personas, grants
+from pytest_k8sha.tenancy.access import Pair, Rule, pairs_of_tenants
 from pytest_k8sha.tenancy.fixes import bindings
+from pytest_k8sha.tenancy.rbac_rules import API_VERSION, RbacRules
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -66,6 +68,32 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     finally:
         for secret in created.values():
             secrets.delete(name_of(secret), secret["metadata"]["namespace"])
+    if not all(tenant.owned for tenant in tenants):
+        _judge_shared_readers(judge, cluster, tenants)
+
+
+def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+    """Names the users and groups that no persona represents, and that may read the secrets of several tenants."""
+    bound, rbac = bound_personas.subjects(cluster.snapshot.current(API_VERSION, "RoleBinding")), RbacRules(cluster)
+    personas = [persona for tenant in tenants for persona in tenant.personas.values()]
+    tested = {f"User {p.user}" for p in personas} | {f"Group {group}" for p in personas for group in p.groups}
+    readable = defaultdict(set)
+    for tenant in tenants:
+        for namespace in tenant.namespaces:
+            for subject in bound.get(namespace, {}).keys() - tested:
+                kind, _, name = subject.partition(" ")
+                rules = rbac.of(name, (), namespace) if kind == "User" else rbac.of("", [name], namespace)
+                if any(Rule.of(rule).matches(Pair(verb, "", "secrets")) for rule in rules for verb in READ):
+                    readable[subject].add(tenant.name)
+    for subject, names in sorted(readable.items()):
+        if len(names) == len(tenants):
+            judge.skip(subject, "it may read the secrets of every tenant, so it is assumed to belong to the platform")
+        elif len(names) > 1:
+            judge.unsure(
+                subject,
+                f"it may read the secrets of the tenants {', '.join(sorted(names))}, and no persona represents it; "
+                "if it belongs to one of them, add it to that tenant's personas in a mapping file",
+            )
 
 
 @check(

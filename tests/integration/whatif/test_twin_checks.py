@@ -17,6 +17,7 @@ from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.fleet.spec import TenantOrder
 from pytest_k8sha.model import LABEL_OWNER, LABEL_RUN, Run, nonce
 from pytest_k8sha.settings import bundled
+from pytest_k8sha.tenancy import pod_variants
 from pytest_k8sha.tenancy.models.registry import Models
 from tests.integration.local_clusters import make, provider_in
 from tests.integration.test_production import LEAK, SKIP, Production
@@ -112,7 +113,7 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Source]:
         home.cluster, models, template = cluster, Models(), bundled("fixtures", "tenants", "good")
         cluster.apply([bundled("fixtures", "policies", f"{name}.yaml") for name in POLICIES])
         for order in models.prepare(TenantOrder(name=name, template=template) for name in TENANTS):
-            models.create(cluster, order)
+            cluster.apply(pod_variants.deployment(models.create(cluster, order), name="app"))
         shop = bundled("fixtures", "workloads", "good.yaml").read_text()
         cluster.apply(list(yaml.safe_load_all(f"{shop}\n---{LEAK}---{FLAWS}")))
         namespaces, limits = cluster.resource("v1", "Namespace"), cluster.resource("v1", "LimitRange")
@@ -130,7 +131,7 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Source]:
             cluster.resource("apps/v1", "Deployment"),
         )
         eventually(lambda: all(b["status"]["currentHealthy"] == 3 for b in budgets.list()), timeout=300)
-        eventually(lambda: deployments.get("reports", "default")["status"].get("readyReplicas"), timeout=300)
+        eventually(lambda: all(d["status"].get("readyReplicas") for d in deployments.list()), timeout=300)
         yield home
     finally:
         made.provider.delete(made.state)
@@ -143,6 +144,15 @@ def test_a_read_only_login_gets_at_least_80_verdicts(source: Source) -> None:
     assert all(copied[check]["on_copy"] for check in evaluated(copied))
     assert not any(direct[check].get("on_copy") for check in evaluated(direct))
     assert not [check for check in evaluated(copied) if check.startswith(("AVL-API", "AVL-CRT", "FLT", "RST"))]
+
+
+def test_a_new_user_gets_at_least_80_verdicts_without_a_mapping(source: Source) -> None:
+    """A policy requires labels that only the running pods show. They do not become expectations."""
+    results = source.results(f"twin,kubeconfig={source.login('rbac')}", mapped=False)
+    print(f"without a mapping: {len(evaluated(results))} checks")  # noqa: T201 - the figure
+    assert len(evaluated(results)) >= 80
+    assert "TEN-POL-001" not in evaluated(results)
+    assert results["TEN-ACC-004"]["verdict"] == "inconclusive", "a group of two tenants is the persona of neither"
 
 
 def test_the_verdicts_are_those_of_the_source(source: Source) -> None:
@@ -180,10 +190,6 @@ def test_what_was_not_read_does_not_look_absent(source: Source) -> None:
 def test_a_request_that_a_webhook_would_see_is_inconclusive(source: Source) -> None:
     """Requests that it does not match still fail. Without a mapping, the tenants are those of the source."""
     webhooks = source.cluster.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
-    # Without a mapping, the checks do not know the labels and registries that these policies require.
-    bindings = source.cluster.resource("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicyBinding")
-    for binding in bindings.list():
-        bindings.delete(binding["metadata"]["name"])
     webhooks.create(yaml.safe_load(WEBHOOK))
     matched = ("TEN-POD-005", "AVL-PDB-003")
     try:

@@ -25,7 +25,8 @@ from tests.unit.uncached import uncached
 
 def _tenant(**expects: Any) -> Tenant:
     order = TenantOrder(name="acme", expects=Expectations.model_validate(expects))
-    return Tenant(None, "acme", ("acme",), {}, order=order)  # type: ignore[arg-type]
+    cluster: Any = SimpleNamespace(state=SimpleNamespace(provider="local"))
+    return Tenant(cluster, "acme", ("acme",), {}, order=order)
 
 
 @pytest.mark.parametrize(
