@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 _SPARE_NODES = "add nodes that the pods can use, spread over the zones"
 _REMEDIES = {
     CAPACITY: f"{_SPARE_NODES}; or lower the requests of pods that use less than they request",
-    verdicts.COLOCATED: "add topologySpreadConstraints for nodes and zones to the pod template (see AVL-SPR-001)",
+    verdicts.COLOCATED: "if a node selector, pod affinity or a shared ReadWriteOnce volume keeps the replicas "
+    "together, change that first, or new pods stay Pending; then add topologySpreadConstraints for nodes and zones "
+    "to the pod template (see AVL-SPR-001)",
     "budget-not-counted": "set spec.minAvailable to a number, which needs no scale subresource, and remove "
     "spec.maxUnavailable",
     "control-plane": "run three control plane nodes in different zones",
@@ -117,7 +119,9 @@ def _scenario_row(outcome: Outcome, problems: Sequence[_Problem]) -> dict[str, A
     sentences = [problem.sentence for problem in problems[:1]]
     if outcome.shortage and any(problem.code == "too-few-nodes" for problem in problems[1:]):
         mitigation = "" if outcome.shortage.mitigation in sentences[0] else outcome.shortage.mitigation
-        sentences.append(verdicts.describe_shortage(replace(outcome.shortage, like=(), mitigation=mitigation)))
+        shortage = verdicts.describe_shortage(replace(outcome.shortage, like=(), mitigation=mitigation))
+        is_related = problems[0].code in {CAPACITY, "replacement-not-ready"}
+        sentences.append(shortage if is_related else f"In addition, {shortage}")
     return {
         "scenario": outcome.scenario.name,
         "action": outcome.scenario.action,
