@@ -105,7 +105,7 @@ def test_a_refusal_by_the_old_label_is_not_believed(leaps: None) -> None:
             raise refusals.pop()
 
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(create=create))
-    tenant: Any = SimpleNamespace(namespace="acme", expects=SimpleNamespace(labels={}, registries=[]))
+    tenant: Any = SimpleNamespace(namespace="acme", expects=SimpleNamespace(labels={"app": "a"}, registries=[]))
     process_isolation._await_relabelled(cluster, tenant, "agnhost")
     assert refusals == []
 
