@@ -88,9 +88,19 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
     worst = {e.workload: (o, e) for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))}
     for workload in sorted({*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}):
         text = _observation(workload, verdicts.describe(*worst[workload])) if workload in worst else "it loses no pod"
-        judge.ok(workload, text)
+        if risks := [outcome for outcome in outcomes if workload in outcome.other_victims]:
+            _report_preemption_risk(judge, workload, risks)
+        else:
+            judge.ok(workload, text)
     judge.table("whatif", [_effect_row(outcome, effect) for outcome, effect in effects])
     judge.table("whatif scenarios", scenarios)
+
+
+def _report_preemption_risk(judge: Judge, workload: str, outcomes: Sequence[Outcome]) -> None:
+    remaining, ready, setting = min((*o.other_victims[workload], verdicts.setting(o.scenario)) for o in outcomes)
+    reason = "the scheduler preempts pods, and may choose other victims than on the copy"
+    text = _observation(workload, f"{setting}, it may keep only {remaining} of {ready} ready pods: {reason}")
+    (judge.ok if 2 * remaining > ready else judge.unsure)(workload, text)
 
 
 def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[_Problem]:

@@ -96,3 +96,5 @@ class Outcome:
     shortage: Shortage | None = None
     control_plane: str = ""
     """Why the control plane is down; empty if it stays up."""
+    other_victims: dict[str, tuple[int, int]] = field(default_factory=dict)
+    """For each workload that the scheduler could have preempted instead: its ready pods at worst, and before."""

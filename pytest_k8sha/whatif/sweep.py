@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.providers.local.commands import CONTROLLER_MANAGER
-from pytest_k8sha.whatif import bare_copy, capacity, losses
+from pytest_k8sha.whatif import bare_copy, capacity, losses, preemption
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.drains import Drain
 from pytest_k8sha.whatif.replicas import Source
@@ -71,6 +71,7 @@ class Sweep:
             if not self._faults.running(CONTROLLER_MANAGER):
                 self._faults.start(CONTROLLER_MANAGER)
             outcome = Drain(state, scenario).run()
+        outcome.other_victims = preemption.other_victims(state)
         capacity.Capacity(state, outcome).analyse()
         for index, blocker in enumerate(outcome.blockers):
             if (effect := outcome.effects.get(blocker.workload)) and effect.mitigation:

@@ -30,6 +30,7 @@ class Comparison:
     effect: Effect | None
     predicted: tuple[int, bool]
     actual: tuple[int, bool]
+    may_be_preempted: bool
 
     @property
     def agrees(self) -> bool:
@@ -37,7 +38,7 @@ class Comparison:
 
     @property
     def order_dependent(self) -> bool:
-        return bool(self.effect and self.effect.order_dependent)
+        return self.may_be_preempted or bool(self.effect and self.effect.order_dependent)
 
     @property
     def must_agree(self) -> bool:
@@ -71,13 +72,13 @@ def _by_workload(
 ) -> Iterator[Comparison]:
     """Leaves out the workloads that the fault touches neither in the prediction nor in the source."""
     for name, (kind, *_) in setup.traits.items():
-        effect = outcome.effects.get(f"{kind} {setup.namespace}/{name}")
+        effect = outcome.effects.get(subject := f"{kind} {setup.namespace}/{name}")
         assert not effect or effect.before == before[name], effect
         blocks = any(f" {setup.namespace}/{name}-" in blocker.subject for blocker in outcome.blockers)
         predicted = (effect.before - effect.after if effect else 0, blocks)
         actual = (before[name] - observed.ready[name], name in observed.blocked)
         if effect or any(predicted + actual):
-            yield Comparison(setup, fault, name, effect, predicted, actual)
+            yield Comparison(setup, fault, name, effect, predicted, actual, subject in outcome.other_victims)
 
 
 def summary(comparisons: Sequence[Comparison]) -> str:

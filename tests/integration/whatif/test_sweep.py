@@ -6,10 +6,11 @@ from contextlib import closing
 
 import pytest
 
+from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.errors import Inconclusive
 from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.whatif import verdicts
+from pytest_k8sha.whatif import findings, verdicts
 from pytest_k8sha.whatif.outcomes import Scenario
 from pytest_k8sha.whatif.sweep import Sweep, rehearse
 from pytest_k8sha.workloads.model import HOST, ZONE
@@ -110,6 +111,10 @@ SNAPSHOT["persistentvolumes"][-1]["spec"]["nodeAffinity"]["required"]["nodeSelec
 add("karpenter.sh/v1", "NodePool", "local", spec={"template": {"metadata": {"labels": {"pool": "local"}}}})
 Case("preempted", "ab").run([1], cpu="3").run([0], "urgent", cpu="3", priorityClassName="urgent", priority=10)
 add("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=10)
+URGENT = {"priorityClassName": "urgent", "priority": 10}
+Case("victims").run([1], cpu="3").run([2], "peer", cpu="3").run([0], "new", cpu="3", **URGENT).run(
+    [1], "safe", **URGENT
+)
 Case("bare").run([0], kind="")
 Case("tolerant").run([0], tolerations=[{"operator": "Exists"}])
 Case("restricted", labels=RESTRICTED).run([0, 1, 2]).budget(maxUnavailable=1)
@@ -226,6 +231,13 @@ def test_the_winner_of_a_competition_for_room_does_not_pass(sweep):
         (0, True, "failed"),
         (1, True, "failed"),
     ]
+
+
+def test_a_workload_that_could_have_been_preempted_instead_does_not_pass(sweep):
+    judge = Judge()
+    findings.report(judge, [run(sweep, "lose", ZONE, "victims-a")], sweep.source.ready, ["victims"])
+    by_name = {finding.subject.rpartition("/")[2]: finding.verdict for finding in judge.findings}
+    assert ({by_name["app"], by_name["peer"]}, by_name["safe"]) == ({"failed", "inconclusive"}, "passed")
 
 
 def test_the_winner_of_a_race_for_quota_does_not_pass(sweep):
