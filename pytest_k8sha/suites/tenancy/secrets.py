@@ -73,26 +73,28 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 
 
 def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Names the users and groups that no persona represents, and that may read the secrets of several tenants."""
+    """Names the users and groups of several tenants that may read secrets, and that no persona represents."""
     bound, rbac = bound_personas.subjects(cluster.snapshot.current(API_VERSION, "RoleBinding")), RbacRules(cluster)
     personas = [persona for tenant in tenants for persona in tenant.personas.values()]
     tested = {f"User {p.user}" for p in personas} | {f"Group {group}" for p in personas for group in p.groups}
-    readable = defaultdict(set)
+    bound_in, readable = defaultdict(set), defaultdict(set)
     for tenant in tenants:
         for namespace in tenant.namespaces:
             for subject in bound.get(namespace, {}).keys() - tested:
+                bound_in[subject].add(tenant.name)
                 kind, _, name = subject.partition(" ")
                 rules = rbac.of(name, (), namespace) if kind == "User" else rbac.of("", [name], namespace)
                 if any(Rule.of(rule).matches(Pair(verb, "", "secrets")) for rule in rules for verb in READ):
                     readable[subject].add(tenant.name)
     for subject, names in sorted(readable.items()):
-        if len(names) == len(tenants):
-            judge.skip(subject, "it may read the secrets of every tenant, so it is assumed to belong to the platform")
-        elif len(names) > 1:
+        text = f"it may read the secrets of {', '.join(sorted(names))}"
+        if len(bound_in[subject]) == len(tenants):
+            judge.skip(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
+        elif len(bound_in[subject]) > 1:
             judge.unsure(
                 subject,
-                f"it may read the secrets of the tenants {', '.join(sorted(names))}, and no persona represents it; "
-                "if it belongs to one of them, add it to that tenant's personas in a mapping file",
+                f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}; to test it, add it to the personas "
+                "of its tenant in a mapping file",
             )
 
 
