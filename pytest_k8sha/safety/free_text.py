@@ -92,6 +92,8 @@ def _message(text: str) -> str:
             return _path(content)
         if is_argument or part["quote"]:
             return MASK
+        if content.isdigit() and any(map(SENSITIVE.search, text[: part.start()].split()[-2:])):
+            return MASK  # a PIN, as in "the password is 1234"
         return content if _is_harmless(content) or content in {"-", "."} else MASK
 
     return re.sub(rf"{re.escape(MASK)}(?:[ ,:]+{re.escape(MASK)})+", MASK, _PART.sub(redacted, text))

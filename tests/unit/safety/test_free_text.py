@@ -39,6 +39,8 @@ SECRET = "walrus"
         ("message", f'Get "http://10.0.0.1:80/h?k={SECRET}": EOF', "Get http://10.0.0.1:80/[redacted]: EOF"),
         ("message", 'secret "orders-db" not found', 'secret "orders-db" not found'),
         ("message", "exceeded quota: team-a, requested: pods=1", "exceeded quota: team-a, requested: pods=1"),
+        ("message", "the password is 97531, status 401", "the password is [redacted], status 401"),
+        ("message", "password 97531 failed", "password [redacted] failed"),
         ("message", None, ""),
     ],
 )
