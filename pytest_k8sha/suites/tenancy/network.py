@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 
 DEFAULT_DENY_REMEDY = (
     "First allow DNS and the connections that the pods use today, because all other traffic is dropped at once. Then "
-    "select every pod (podSelector: {}) with policyTypes [Ingress, Egress] and no rules."
+    "select every pod (podSelector: {}) with policyTypes [Ingress, Egress] and no rules. That does not override other "
+    "policies: also narrow each rule that allows the other tenant, such as an empty from or namespaceSelector: {}."
 )
 
 
