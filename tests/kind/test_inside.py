@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
@@ -95,41 +96,44 @@ def test_a_pod_that_is_lost_says_nothing(web: Web) -> None:
     assert probe.outage().verdict() is Verdict.INCONCLUSIVE
 
 
-def test_what_a_pod_is_told_is_judged(web: Web) -> None:
-    """A name without an address, and an error page in place of the answer: neither is a service that is up."""
-    for url, said in ((web.url(host="nobody"), "no such host"), (web.url("echo?msg=sorry&code=503"), "wrong answer")):
-        with pytest.raises(Inconclusive, match=said):
-            with availability(inside(web.cluster, url, expect="welcome"), rate=10, timeout=5.0, settle=20):
-                pytest.fail("the block must not begin")
+def dns_server(web):
+    return web.cluster.resource("v1", "Service").get("kube-dns", "kube-system")["spec"]["clusterIP"]
 
 
-def test_connections_are_made_by_a_pod(web: Web) -> None:
-    """One that opens is a success, though the far side has no such page; nobody listens at the other port."""
-    target = inside(web.cluster, f"tcp://web.{web.namespace}.svc:80")
+@pytest.mark.parametrize("url", ["tcp://web.{namespace}.svc:80", "dns://{dns}/web.{namespace}.svc.cluster.local"])
+def test_a_pod_connects_and_resolves_names(web, url):
+    """An established connection is a success, whatever the server would answer."""
+    target = inside(web.cluster, url.format(namespace=web.namespace, dns=dns_server(web)))
     with availability(target, rate=10, timeout=5.0, settle=60) as probe:
         eventually(lambda: sum(s.ok for s in probe.samples()) > 10, timeout=60)
     assert probe.outage().failed == 0
-    with pytest.raises(Inconclusive, match="refused"):
-        with availability(
-            inside(web.cluster, f"tcp://{web.pod['status']['podIP']}:9"), rate=10, timeout=5.0, settle=20
-        ):
-            pytest.fail("the block must not begin")
 
 
-def test_names_are_asked_for_by_a_pod(web: Web) -> None:
-    """The cluster's name server has an address for a Service, and none for a name that nobody has. Who serves no names
-    answers nothing."""
-    server = web.cluster.resource("v1", "Service").get("kube-dns", "kube-system")["spec"]["clusterIP"]
-    name = f"{web.namespace}.svc.cluster.local"
-    target = inside(web.cluster, f"dns://{server}/web.{name}")
-    with availability(target, rate=10, timeout=5.0, settle=60) as probe:
-        eventually(lambda: sum(s.ok for s in probe.samples()) > 10, timeout=60)
-    assert probe.outage().failed == 0
-    for url, said in (
-        (f"dns://{server}/nobody.{name}", "NXDOMAIN|no address"),
-        # A node says about once a second that nobody listens there (net.ipv4.icmp_ratelimit), and is silent in between.
-        (f"dns://{web.pod['status']['podIP']}/web.{name}", "refused|timeout"),
-    ):
-        with pytest.raises(Inconclusive, match=said):
-            with availability(inside(web.cluster, url), rate=10, timeout=5.0, settle=20):
-                pytest.fail("the block must not begin")
+NEVER_UP = {
+    "http://nobody.{namespace}.svc/hostname": "no such host",
+    "http://web.{namespace}.svc/echo?msg=sorry&code=503": "wrong answer",
+    "tcp://{pod}:9": "refused",
+    "dns://{dns}/nobody.{namespace}.svc.cluster.local": "NXDOMAIN|no address",
+    # A node rejects about one datagram a second (net.ipv4.icmp_ratelimit), and drops the others.
+    "dns://{pod}/web.{namespace}.svc.cluster.local": "refused|timeout",
+}
+
+
+@pytest.fixture(scope="module")
+def failed_probes(web):
+    """The probes run concurrently, because each waits for its timeout."""
+    values = {"namespace": web.namespace, "pod": web.pod["status"]["podIP"], "dns": dns_server(web)}
+
+    def probe(url):
+        options = {"expect": "welcome"} if url.startswith("http") else {}
+        with availability(inside(web.cluster, url.format(**values), **options), rate=10, timeout=5.0, settle=20):
+            raise AssertionError("the block must not begin")
+
+    with ThreadPoolExecutor(len(NEVER_UP)) as pool:
+        return {url: pool.submit(probe, url) for url in NEVER_UP}
+
+
+@pytest.mark.parametrize("url", NEVER_UP)
+def test_a_target_that_was_never_up_is_inconclusive(failed_probes, url):
+    with pytest.raises(Inconclusive, match=NEVER_UP[url]):
+        failed_probes[url].result()
