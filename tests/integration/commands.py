@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import sys
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ from pytest_k8sha import _process
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.model import LABEL_RUN, Impact, Run
-from pytest_k8sha.providers.base import ClusterState
+from pytest_k8sha.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.providers.local.provider import LocalProvider
 from tests.mutants.fleets import await_leaders
 
@@ -79,6 +80,12 @@ class Home:
     @property
     def log(self) -> Path:
         return self.base / "log"
+
+    def reuse(self, cluster: Cluster) -> None:
+        """Lets this user's commands reuse a cluster of the tests, as if `k8sha up` had created it."""
+        folder = self.state / "fleets" / cluster.name
+        folder.mkdir(parents=True)
+        shutil.copy(Path(cluster.state.place, STATE_FILE), folder)
 
     def kept(self, name: str, ceiling: Impact = Impact.OBSERVE) -> Cluster:
         """A kept cluster, to be looked at unless ``ceiling`` allows more."""

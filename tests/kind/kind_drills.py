@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import shutil
 import sys
 from pathlib import Path
 
 from pytest_k8sha import _process
 from pytest_k8sha.continuity import drill_record
 from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.providers.base import STATE_FILE
 from tests.integration.commands import Home
 from tests.kind.kind_clusters import Images
 
@@ -19,9 +17,7 @@ def run(
 ) -> tuple[_process.Completed, drill_record.DrillResult]:
     """Runs a drill whose cluster is called ``east``. Returns the command's output and the drill's record."""
     home = Home(folder)
-    kept = home.state / "fleets" / "east"  # the drill reuses it like a cluster of `k8sha up`
-    kept.mkdir(parents=True)
-    shutil.copy(Path(cluster.state.place, STATE_FILE), kept)
+    home.reuse(cluster)
     (home.work / "test.drill.yaml").write_text(text)
     order = images.order("east", nodes=len(cluster.resource("v1", "Node").list()))
     completed = home.run("drill", "run", "test.drill.yaml", "--cluster", order, timeout=880)

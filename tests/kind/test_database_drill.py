@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 
 from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.settings import bundled
 from tests.integration.commands import Home
 from tests.kind.kind_clusters import Images
@@ -15,9 +13,7 @@ from tests.kind.kind_clusters import Images
 def test_database_leader(kind_cluster: Cluster, images: Images, postgres_image: str, tmp_path: Path) -> None:
     """Writes fail when the leader is killed, go on within the RTO, and none is lost."""
     home = Home(tmp_path)
-    kept = home.state / "fleets" / "east"  # the drill takes the shared cluster for one that `k8sha up` keeps
-    kept.mkdir(parents=True)
-    shutil.copy(Path(kind_cluster.state.place, STATE_FILE), kept)
+    home.reuse(kind_cluster)
     text = bundled("fixtures", "drills", "database-leader.drill.yaml").read_text()
     text = text.replace("localhost/k8sha/postgres:15", postgres_image).replace("../", f"{bundled('fixtures')}/")
     (home.work / "database.drill.yaml").write_text(text)

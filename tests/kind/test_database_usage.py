@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +11,6 @@ import pytest
 from pytest_k8sha import _process
 from pytest_k8sha._wait import eventually
 from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.partitions import CHAIN
 from pytest_k8sha.systems.postgres import SYSTEM
@@ -44,9 +42,7 @@ def cluster(three_nodes: Cluster, postgres_image: str, tmp_path_factory: pytest.
 def home(cluster: Cluster, tmp_path: Path) -> Home:
     """A user who has created the cluster with `k8sha up`."""
     home = Home(tmp_path)
-    kept = home.state / "fleets" / "east"
-    kept.mkdir(parents=True)
-    shutil.copy(Path(cluster.state.place, STATE_FILE), kept)
+    home.reuse(cluster)
     return home
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 from collections.abc import Iterator
 from contextlib import nullcontext
 from functools import partial
@@ -19,7 +18,6 @@ from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.fleet.fleet import Fleet
 from pytest_k8sha.kube.objects import is_being_deleted, name_of
 from pytest_k8sha.meshes.testbed import run_trial
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.suites.availability import mesh_traffic
 from pytest_k8sha.suites.failover import mesh_failover
 from pytest_k8sha.suites.tenancy import mesh_access
@@ -69,8 +67,7 @@ def test_the_good_installation_passes(
     """As a user runs it. The run leaves no namespace and no stopped container."""
     home, names = Home(tmp_path), ["east", "west"] if check == FAILOVER else ["east"]
     for name in names:
-        (home.state / "fleets" / name).mkdir(parents=True)
-        shutil.copy(Path(mesh[name].state.place, STATE_FILE), home.state / "fleets" / name)
+        home.reuse(mesh[name])
     options = [f"--cluster={orders[name]}" for name in names]
     completed = home.run("run", check, *options, "--impact=disrupt", "--out=out", timeout=900)
     (record,) = (home.work / "out").rglob("record.jsonl")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,7 +18,6 @@ from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.kube.execute import execute
 from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.settings import bundled
 from pytest_k8sha.systems.minio import SYSTEM, server_loss
 from pytest_k8sha.systems.minio.discovery import discover
@@ -76,8 +74,7 @@ def leftovers(cluster: Cluster, namespace: str) -> list[str]:
 def home_with(cluster: Cluster, folder: Path) -> Home:
     """Returns a user for whom the cluster is one that `k8sha up` keeps."""
     home = Home(folder)
-    (home.state / "fleets" / "east").mkdir(parents=True)
-    shutil.copy(Path(cluster.state.place, STATE_FILE), home.state / "fleets" / "east")
+    home.reuse(cluster)
     return home
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
@@ -22,7 +21,6 @@ from pytest_k8sha.databases.engine import Login
 from pytest_k8sha.databases.operators import Database, await_primary
 from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.providers.local.certs import Authority
 from pytest_k8sha.suites import undo_handlers
 from pytest_k8sha.suites.availability import database_replication
@@ -104,8 +102,7 @@ def test_the_example_of_the_manual(three_nodes: Cluster, images: Images, tmp_pat
     """As it is written, on a database that has not started when `apply` returns. Exactly the three trials that leave
     the old primary running find its lost writes."""
     home = Home(tmp_path)
-    (home.state / "fleets" / "east").mkdir(parents=True)
-    shutil.copy(Path(three_nodes.state.place, STATE_FILE), home.state / "fleets" / "east")
+    home.reuse(three_nodes)
     [example] = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "stateful.md").read_text())
     (home.work / "test_manual.py").write_text(example)
     (home.work / "k8s").mkdir()

@@ -23,7 +23,6 @@ from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.kube.objects import name_of
 from pytest_k8sha.kube.patches import merge
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.providers.local.certs import Authority
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
@@ -103,8 +102,7 @@ class Host:
 
     def write_fleet(self, home: Home, changes: Sequence[Mutant]) -> None:
         """Declares two guests with the default template and values, the rig's programs, and the mutants."""
-        (home.state / "fleets" / "east").mkdir(parents=True)
-        shutil.copy(Path(self.cluster.state.place, STATE_FILE), home.state / "fleets" / "east")
+        home.reuse(self.cluster)
         template = shutil.copytree(SYSTEM.fixtures / "template", home.work / "template")
         objects = list(yaml.safe_load_all((template / "namespace.yaml").read_text()))
         objects = reduce(lambda current, mutant: mutant.changed(current), changes, objects)

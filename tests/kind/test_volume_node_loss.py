@@ -20,7 +20,6 @@ from pytest_k8sha.fleet.cluster import Cluster
 from pytest_k8sha.kube import manifests
 from pytest_k8sha.kube.objects import name_of
 from pytest_k8sha.model import Finding
-from pytest_k8sha.providers.base import STATE_FILE
 from pytest_k8sha.settings import bundled
 from pytest_k8sha.suites.availability import volume_node_loss
 from pytest_k8sha.systems.kind.engine import Engine
@@ -147,9 +146,7 @@ def test_the_drill_of_the_manual(
     for old, new in replacements.items():
         text = text.replace(old, new)
     home, people = Home(tmp_path), {"operator": "An Operator", "approver": "An Approver"}
-    kept = home.state / "fleets" / "east"
-    kept.mkdir(parents=True)
-    shutil.copy(Path(storage_cluster.state.place, STATE_FILE), kept)
+    home.reuse(storage_cluster)
     drill = {"scenario": "A node is lost.", "people": people, "clusters": {"east": {"provider": "kind"}}}
     (home.work / "volume.drill.yaml").write_text(yaml.safe_dump(drill) + text)
     completed = home.run("drill", "run", "volume.drill.yaml", "--cluster", shared_storage.order(images, folder))
