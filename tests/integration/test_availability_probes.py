@@ -346,6 +346,7 @@ def test_reads_and_writes_are_probed_through_the_loss_of_a_member(three: Cluster
             eventually(lambda: read.outage().failed > 3, timeout=60)
             three.faults.thaw("kube-apiserver", 1)
         read.await_recovery()
+        read.halt()  # a request that a busy machine delays after this is not part of the fault
         write.await_recovery()
     assert read.outage().outcomes[Outcome.TIMEOUT] > 3
     recovery = read.outage().recovery
