@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.providers.base import ClusterState
     from pytest_k8sha.settings import Settings
 
-pytest_plugins = ["pytester"]
+pytest_plugins = ["pytester", "tests.idle_clusters"]
 
 # What was compiled is kept, whatever the environment says: else every worker and every child compiles all of it anew.
 sys.dont_write_bytecode = False
