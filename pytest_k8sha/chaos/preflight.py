@@ -16,7 +16,7 @@ from pytest_k8sha._registry import ExtensionPoint
 from pytest_k8sha.chaos.engine import Plan, Target
 from pytest_k8sha.chaos.spec import RULES
 from pytest_k8sha.errors import UsageError
-from pytest_k8sha.kube.objects import controller, labels_of
+from pytest_k8sha.kube.objects import controller, is_being_deleted, labels_of, value_at
 from pytest_k8sha.kube.selectors import selects
 from pytest_k8sha.workloads import node_roles
 from pytest_k8sha.workloads.budgets import bound, desired_healthy
@@ -236,10 +236,14 @@ def workload_key(pod: Object) -> str:
 
 
 def serving(pods: Iterable[Object]) -> Counter[str]:
-    """Counts the pods that are serving or have succeeded, by `workload_key`."""
-    return Counter(
-        workload_key(p) for p in pods if is_serving(p) or (p.get("status") or {}).get("phase") == "Succeeded"
-    )
+    """Counts the pods that are serving or have completed their work, by `workload_key`."""
+    return Counter(workload_key(pod) for pod in pods if is_serving(pod) or _has_completed(pod))
+
+
+def _has_completed(pod: Object) -> bool:
+    """A server that exits with 0 when its pod is deleted, or its node shuts down, also has the phase Succeeded."""
+    was_stopped = is_being_deleted(pod) or value_at(pod, "spec.restartPolicy") == "Always"
+    return value_at(pod, "status.phase") == "Succeeded" and not was_stopped
 
 
 def lost_replicas(before: Mapping[str, int], now: Mapping[str, int]) -> str:

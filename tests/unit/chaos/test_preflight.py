@@ -155,6 +155,14 @@ def test_a_pod_that_is_not_replaced_is_missed() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("metadata", "policy"), [({"deletionTimestamp": "2026-05-01T10:00:00Z"}, "Never"), ({}, "Always")]
+)
+def test_a_server_that_exited_cleanly_is_not_its_own_replacement(metadata, policy):
+    stopped = {**pod("a", **metadata), "spec": {"restartPolicy": policy}, "status": {"phase": "Succeeded"}}
+    assert preflight.serving([stopped, pod("b")]) == {"ReplicaSet shop/web": 1}
+
+
 def test_zero_targets_are_refused() -> None:
     """An experiment that hits nothing proves nothing."""
     with pytest.raises(preflight.Refused, match=r"zero targets: the selection matches none of 7 pods"):
