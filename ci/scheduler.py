@@ -80,8 +80,10 @@ class Scheduler:
                     self._running.remove(run)
                     self._ended(run)
                 _clock.pause(0.1)
-        finally:
-            end(self._running)
+        finally:  # after Ctrl-C, the failures so far are still shown
+            self._stop(self._running)
+            for run in self._running:
+                click.echo(f"\n== {run.lane.name} was interrupted, with {counts(run.tests)}\n{run.output}")
 
     def _expected(self, lane: Lane) -> float:
         """The seconds of a lane, and of the one that it comes after if that has not begun."""

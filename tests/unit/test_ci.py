@@ -307,3 +307,18 @@ def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
     assert run.problem == "it was ended after 0 s, in test_some.py::test_that_hangs"
     assert not run.good
     assert "test_some.py::test_that_fails_once\ndef test_that_fails_once" in run.output
+
+
+def test_an_interrupted_run_shows_the_failures_so_far(lane, tmp_path, monkeypatch, capsys):
+    (tmp_path / "hangs").touch()
+    scheduler = _scheduler(lane, tmp_path)
+
+    def over(run):
+        assert run.program.code is None
+        if run.tests[2:]:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(LaneRun, "over", over)
+    with pytest.raises(KeyboardInterrupt):
+        scheduler.run([lane])
+    assert "def test_that_fails_once" in capsys.readouterr().out
