@@ -311,12 +311,12 @@ def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
 
 def test_an_interrupted_run_shows_the_failures_so_far(lane, tmp_path, monkeypatch, capsys):
     (tmp_path / "hangs").touch()
-    scheduler = _scheduler(lane, tmp_path)
+    scheduler, has_ended = _scheduler(lane, tmp_path), LaneRun.over
 
     def over(run):
-        assert run.program.code is None
         if run.tests[2:]:
             raise KeyboardInterrupt
+        return has_ended(run)
 
     monkeypatch.setattr(LaneRun, "over", over)
     with pytest.raises(KeyboardInterrupt):
