@@ -41,6 +41,8 @@ RIG_NODE = f"kindest/node:v{os.environ.get('RIG_KUBERNETES', '1.36.3')}"
 RIG_PROBE = "localhost/rig/agnhost:1"
 RIG_SHELL = "localhost/rig/busybox:1"
 
+SERVICE_RANGE = "10.96.0.0/16"
+
 
 def missing() -> str:
     """Why no kind cluster can be made here; empty when one can."""
@@ -95,6 +97,14 @@ def settings_in(base: Path) -> Settings:
     return dataclasses.replace(Settings.from_environment(), state=base / "state")
 
 
+def drop_unrouted_service_traffic(cluster: Cluster) -> None:
+    """Until kube-proxy has rules for a new Service, packets to its cluster IP leave by the default route. A gateway
+    that answers them keeps the connection, and the API server then never reaches the Service."""
+    engine = Engine(cluster.state.details["engine"])
+    for node in containers(engine, cluster.state.details["cluster"]):
+        engine.execute(node, "iptables", "-w", "-t", "mangle", "-A", "POSTROUTING", "-d", SERVICE_RANGE, "-j", "DROP")
+
+
 @contextlib.contextmanager
 def fleet(base: Path, *orders: str) -> Iterator[Fleet]:
     """The clusters of one run, made and dismissed as the plugin does it. Fails when a dismissal leaves something."""
@@ -102,7 +112,11 @@ def fleet(base: Path, *orders: str) -> Iterator[Fleet]:
     keeper, folder = ClusterProvisioner(settings, registry, said.append), RunFolder.create(settings)
     try:
         keeper.provide(folder, from_options(orders, registry), reuse=False)
-        yield Fleet.open(folder, registry)
+        clusters = Fleet.open(folder, registry)
+        for cluster in clusters.values():
+            if cluster.state.provider == "kind" and cluster.state.made:
+                drop_unrouted_service_traffic(cluster)
+        yield clusters
     finally:
         leftovers = keeper.dismiss(folder)
         folder.close(clean=not leftovers)
