@@ -167,6 +167,9 @@ def _kubelet(stage: Stage) -> None:
     for mutant in _of("AVL-SRV-004"):
         stage.put(mutant)
     inventory = stage.inventory("serving", "names", checks=["AVL-SRV-004", "AVL-STS-002"])
+    spaces = {mutant.name for mutant in _of("AVL-SRV-004")}
+    used = {pod["spec"]["nodeName"] for pod in inventory.pods if pod["metadata"]["namespace"] in spaces}
+    assert used == {stage.nodes[LOST]}, "the scheduler has spread the mutant's pods, so it is not broken"
     with ExitStack() as stack:
         for mutant in MUTANTS.values():
             if mutant.cluster.get("operator") == "force":
