@@ -16,14 +16,14 @@ import tempfile
 from pathlib import Path
 
 from benchmarks.run import COMMAND, Took, judge, one
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import bundled
-from pytest_k8sha.workloads.inventory import settled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.workloads.inventory import settled
 
 ROOT = Path(__file__).resolve().parents[1]
 KEYS = "members=3,nodes=6,node-grace=6,toleration=2,cpu=64,pods=400,links=true,encryption=secretbox"
@@ -43,10 +43,10 @@ def main(parts: list[str]) -> None:
         env.pop("PYTHONDONTWRITEBYTECODE", None)  # else each run compiles the suites anew, which a user's does not
         cluster = ["--cluster", f"ha=local,{KEYS}"]
         try:
-            clock = _clock.Deadline(0)
-            done = _process.run([*COMMAND, "up", *cluster], timeout=1800, env=env, check=False)
+            timer = clock.Deadline(0)
+            done = processes.run([*COMMAND, "up", *cluster], timeout=1800, env=env, check=False)
             assert done.code == 0, done.stderr
-            print(f"three members: up in {clock.spent:.1f} s", flush=True)
+            print(f"three members: up in {timer.spent:.1f} s", flush=True)
             state = ClusterState.load(Path(folder) / "state" / "fleets" / "ha")
             made = Cluster(
                 state, Registry().get("local"), run=Run("bench", "bench", 9_999_999_999), private=Path(folder)
@@ -64,7 +64,7 @@ def main(parts: list[str]) -> None:
             if {"calm", "losses"} <= took.keys():
                 judge("the whole suite", took["calm"][0].command + took["losses"][0].command, WHOLE)
         finally:
-            _process.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
+            processes.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
 
 
 if __name__ == "__main__":

@@ -10,8 +10,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.lint.linter import lint
+from pytest_k8sha.core import clock
+from pytest_k8sha.faults.chaos.lint.linter import lint
 from pytest_k8sha.systems.chaos_mesh.lint.schemas import bundled
 
 LIMIT = 2.0
@@ -27,14 +27,14 @@ def main() -> None:
         for number in range(count):
             text = sources[number % len(sources)].replace("\n  name: ", f"\n  name: n{number}-", 1)
             (Path(folder) / f"{number:04}.yaml").write_text(text)
-        first = _clock.Deadline(0)
+        first = clock.Deadline(0)
         bundled()
         loading = first.spent
         spent, busy = [], []
         for _ in range(5):
-            clock, before = _clock.Deadline(0), sum(os.times()[:2])
+            timer, before = clock.Deadline(0), sum(os.times()[:2])
             result = lint([Path(folder)])
-            spent.append(clock.spent)
+            spent.append(timer.spent)
             busy.append(sum(os.times()[:2]) - before)
     median, cpu = sorted(spent)[2], sorted(busy)[2]
     lines = sum(text.count("\n") for text in sources) * count // len(sources)

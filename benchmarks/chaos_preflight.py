@@ -15,18 +15,18 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.chaos.spec import ExperimentSpec, order
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
 
 LIMIT = 1.0
 SPACE = "shop"
@@ -116,9 +116,9 @@ def main() -> None:
             for name, wanted in orders().items():
                 took = []
                 for _ in range(9):
-                    clock = _clock.Deadline(0)
+                    timer = clock.Deadline(0)
                     plan = Experiment(cluster, wanted, engine_for(cluster, wanted)).preflight()
-                    took.append(clock.spent)
+                    took.append(timer.spent)
                 middle = statistics.median(took)
                 met = "met" if middle <= LIMIT else "NOT met"
                 chosen = f"{len(plan.targets)} of {pods} pods chosen"

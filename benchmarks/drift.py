@@ -14,14 +14,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.cluster_comparison import drift
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.disaster_recovery.multicluster import drift
 
 NAMES = ("east", "west")
 LONGEST = 5.0
@@ -67,11 +67,11 @@ def main() -> None:
             west.resource("v1", "ConfigMap").patch("c-00007", {"data": {"n": "other"}}, "default")
             west.resource("v1", "ConfigMap").delete("c-00008", "default")
             west.resource("apps/v1", "Deployment").patch("shop", {"spec": {"replicas": 1}}, "default")
-            clock = _clock.Deadline(0)
+            timer = clock.Deadline(0)
             sets = drift.read(clusters, kinds, "default")
-            listed = clock.spent
+            listed = timer.spent
             found = drift.compare(sets)
-            whole = clock.spent
+            whole = timer.spent
         finally:
             for name in NAMES:
                 keeper.drop(name)

@@ -11,11 +11,11 @@ import tempfile
 from functools import partial
 from pathlib import Path
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.conclusion import describe
-from pytest_k8sha.model import LABEL_RUN
 from tests.drill_files import drill_file
 from tests.integration.commands import PATIENCE, Home
 
@@ -36,9 +36,9 @@ steps:
 
 
 def timed(home: Home, drill: str | Path) -> tuple[float, drill_record.DrillResult]:
-    clock = _clock.Deadline(0)
+    timer = clock.Deadline(0)
     folder = home.json("drill", "run", drill)["folder"]
-    return clock.spent, drill_record.load(Path(folder))[0]
+    return timer.spent, drill_record.load(Path(folder))[0]
 
 
 def overhead(home: Home) -> None:
@@ -71,7 +71,7 @@ def kills(home: Home, count: int) -> None:
                 objects += cluster.resource(*kind).list(labels=LABEL_RUN)
             left = [obj["metadata"]["name"] for obj in objects]
             left += [*home.work.glob("changed"), *home.state.glob("runs/*"), *home.state.glob("drills/*")]
-            left += _process.processes_by_path(out, programs=["python"])
+            left += processes.processes_by_path(out, programs=["python"])
             (result,) = drill_record.load(*out.glob("drills/*"))
             state = f"{result.end.status}, {'intact' if result.intact else 'damaged'}"
             print(f"line {line}: recover exits {code}; record {state}; left: {left or 'nothing'}", flush=True)

@@ -15,9 +15,9 @@ import tempfile
 from pathlib import Path
 
 from benchmarks.run import COMMAND, one
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.safety.hash_chain import read
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.safety.hash_chain import read
+from pytest_k8sha.core.wait import eventually
 
 CLUSTERS = ["--cluster", "east=local,nodes=1", "--cluster", "west=local,nodes=1"]
 LONGEST, WIDEST = 300.0, 0.25
@@ -29,10 +29,10 @@ def main() -> None:
         base, env = Path(folder), {**os.environ, "K8SHA_STATE": str(Path(folder) / "state")}
         log, example = base / "example.log", None
         try:
-            done = _process.run([*COMMAND, "up", *CLUSTERS], timeout=1800, env=env, check=False)
+            done = processes.run([*COMMAND, "up", *CLUSTERS], timeout=1800, env=env, check=False)
             assert done.code == 0, done.stderr
             argv = [*COMMAND, "failover", "example", "--out", str(base / "example")]
-            example = _process.start(argv, log=log, env=env, die_with_parent=True)
+            example = processes.start(argv, log=log, env=env, die_with_parent=True)
             eventually(lambda: example.code is not None or "k8sha run failover" in log.read_text(), timeout=300)
             assert example.code is None, log.read_text()
             plan = str(base / "example" / "failover.yaml")
@@ -41,7 +41,7 @@ def main() -> None:
         finally:
             if example is not None:
                 example.end(60)
-            _process.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
+            processes.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
     kept = spent <= LONGEST and widest <= WIDEST
     print(f"the suite took {spent:.0f} s of {LONGEST:.0f}; the widest interval is {widest:.3f} s of {WIDEST:g}")
     print(f"as promised: {'yes' if kept else 'no'}")

@@ -19,9 +19,9 @@ import tempfile
 from pathlib import Path
 from statistics import median
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.kube.timestamps import seconds_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.model import nonce
 from pytest_k8sha.systems.kind import node_image
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.child import LIGHT
@@ -82,11 +82,11 @@ def compare(shop: Path, image: str, rounds: int) -> None:
     env |= {"K8SHA_STATE": str(shop / "state"), "KUBECONFIG": str(shop / "kubeconfig")}
 
     def pytest(test: str, *options: str, code: int = 0) -> tuple[float, str]:
-        began = _clock.now()
+        began = clock.now()
         argv = [sys.executable, "-m", "pytest", *LIGHT, f"test_first.py::{test}", *options]
-        done = _process.run(argv, env=env, cwd=shop, timeout=900, check=False)
+        done = processes.run(argv, env=env, cwd=shop, timeout=900, check=False)
         assert done.code == code, done.stdout + done.stderr
-        return _clock.now() - began, done.stdout
+        return clock.now() - began, done.stdout
 
     cluster = f"--k8sha-cluster=dev=kind,nodes=1,image={image}"
     peer = ("--k8s-provider=kind", f"--k8s-version={image.partition(':v')[2]}", f"--k8s-cluster-name={nonce('peer')}")
@@ -99,10 +99,10 @@ def compare(shop: Path, image: str, rounds: int) -> None:
         pytest("test_ours", cluster, "--k8sha-keep=always")
         print(f"on a kept cluster: {median(pytest('test_ours', cluster)[0] for _ in range(3)):.1f} s (target 5)")
         _, output = pytest("test_no_image", cluster, code=1)
-        late = _clock.epoch() - seconds_of(re.findall(r"(?m)^kubelet knew: (\S+)", output)[0])
+        late = clock.epoch() - seconds_of(re.findall(r"(?m)^kubelet knew: (\S+)", output)[0])
         print(f"a missing image: pytest has ended at most {late:.1f} s after the kubelet's event (target 5)")
     finally:
-        _process.run([sys.executable, "-m", "pytest_k8sha.cli", "down", "--all"], env=env, timeout=300)
+        processes.run([sys.executable, "-m", "pytest_k8sha.cli", "down", "--all"], env=env, timeout=300)
 
 
 if __name__ == "__main__":

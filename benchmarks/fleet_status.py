@@ -15,15 +15,15 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from pytest_k8sha import _clock
-from pytest_k8sha.cluster_comparison.overview import collect_status
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.model import Impact, Run
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.disaster_recovery.multicluster.overview import collect_status
 
 GOOD, HANGING = 15, 5
 MORE = 2.0
@@ -59,7 +59,7 @@ def main() -> None:
                 provider = registry.get(state.provider)
                 return Cluster(replace(state, name=name), provider, run=run, private=Path(base), ceiling=Impact.OBSERVE)
 
-            alone = _clock.Deadline(0)
+            alone = clock.Deadline(0)
             collect_status({"one": cluster("one", kept)}, timeout)
             single = alone.spent
             silence = ClusterState("q", "context", base, str(quiet), "q")

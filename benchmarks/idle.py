@@ -16,7 +16,7 @@ import tempfile
 from importlib.metadata import entry_points
 from pathlib import Path
 
-from pytest_k8sha import _clock, _process
+from pytest_k8sha.core import clock, processes
 
 LIMIT = 0.010
 """Seconds that the plugin may add."""
@@ -29,9 +29,9 @@ Times = tuple[float, float]
 
 def once(folder: Path, *more: str) -> Times:
     """What one run of pytest takes."""
-    clock, before = _clock.Deadline(0), _processor()
-    _process.run([*PYTEST, *more, "test_empty.py"], timeout=60, cwd=folder)
-    return clock.spent, _processor() - before
+    timer, before = clock.Deadline(0), _processor()
+    processes.run([*PYTEST, *more, "test_empty.py"], timeout=60, cwd=folder)
+    return timer.spent, _processor() - before
 
 
 def _processor() -> float:

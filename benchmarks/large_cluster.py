@@ -23,15 +23,16 @@ from typing import TYPE_CHECKING, Any
 import psutil
 import yaml
 
-from pytest_k8sha import _clock, _process, reports
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.spec import FleetSpec
-from pytest_k8sha.model import LABEL_OWNER, LABEL_RUN, Run
-from pytest_k8sha.providers.local.commands import HEARTBEAT_LABEL
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings, bundled
+from pytest_k8sha import reports
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.spec import FleetSpec
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run
+from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -119,32 +120,32 @@ def bystander(cluster: Cluster, going: Callable[[], bool]) -> float:
     """The p99 of a small read, which is sent every 50 ms."""
     latencies = []
     while going():
-        clock = _clock.Deadline(0.05)
+        deadline = clock.Deadline(0.05)
         cluster.client.get("/api/v1/namespaces/default")
-        latencies.append(clock.spent)
-        _clock.pause(clock.left)
+        latencies.append(deadline.spent)
+        clock.pause(deadline.left)
     return statistics.quantiles(latencies, n=100, method="inclusive")[98]
 
 
 def measure(cluster: Cluster, out: Path) -> float:
     """Prints the figures of one `k8sha run` without a mapping, and returns its CPU seconds."""
-    rest = _clock.Deadline(20)
+    rest = clock.Deadline(20)
     quiet = bystander(cluster, lambda: not rest.passed)
     target = f"--cluster=large=context,kubeconfig={cluster.state.kubeconfig}"
-    clock, before, memory = _clock.Deadline(1800), sum(psutil.Process().cpu_times()[2:4]), [0]
-    program = _process.start(
+    deadline, before, memory = clock.Deadline(1800), sum(psutil.Process().cpu_times()[2:4]), [0]
+    program = processes.start(
         [sys.executable, "-m", "pytest_k8sha.cli", "run", target, SKIP, "--out", out], die_with_parent=True
     )
-    processes = [psutil.Process(program.pid)]
+    started = [psutil.Process(program.pid)]
 
     def running() -> bool:
         with suppress(psutil.Error):
-            processes[1:] = processes[1:] or processes[0].children()
-            memory.append(sum(process.memory_info().rss for process in processes if process.is_running()))
-        return program.code is None and not clock.passed
+            started[1:] = started[1:] or started[0].children()
+            memory.append(sum(process.memory_info().rss for process in started if process.is_running()))
+        return program.code is None and not deadline.passed
 
     busy = bystander(cluster, running)
-    wall, cpu, megabytes = clock.spent, sum(psutil.Process().cpu_times()[2:4]) - before, max(memory) / 1e6
+    wall, cpu, megabytes = deadline.spent, sum(psutil.Process().cpu_times()[2:4]) - before, max(memory) / 1e6
     model = reports.load([out / "record.jsonl"])
     assert any(r.check == "TEN-ACC-001" and r.verdict != "not evaluated" for r in model.results), "no tenant was judged"
     print(

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 from report import result
 
-from pytest_k8sha import _process
-from pytest_k8sha.safety.hash_chain import GENESIS
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.safety.hash_chain import GENESIS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -43,7 +43,7 @@ def failure(number: int) -> dict[str, Any]:
 def measure(command: str, path: Path) -> tuple[float, float]:
     """CPU seconds of the command, and the peak megabytes of the commands so far."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    _process.run([sys.executable, "-m", "pytest_k8sha.cli", command, path], timeout=600)
+    processes.run([sys.executable, "-m", "pytest_k8sha.cli", command, path], timeout=600)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
     return seconds, after.ru_maxrss / (2**20 if sys.platform == "darwin" else 2**10)

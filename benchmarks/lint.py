@@ -13,8 +13,8 @@ from collections import Counter
 from pathlib import Path
 from statistics import median
 
-from pytest_k8sha import _process
-from pytest_k8sha.lint import files, linter
+from pytest_k8sha.core import processes
+from pytest_k8sha.rules.lint import files, linter
 
 METER = """
 import os, sys, time
@@ -32,7 +32,7 @@ K8SHA = [sys.executable, "-m", "pytest_k8sha.cli", "lint", "--format", "json"]
 
 def kube_score_findings(path: Path) -> list[str] | None:
     """The check of each warning and critical finding; None when kube-score cannot read the file."""
-    output = _process.run([*KUBE_SCORE, path], timeout=600, check=False).stdout
+    output = processes.run([*KUBE_SCORE, path], timeout=600, check=False).stdout
     if not output.strip():
         return None
     checks = [check for scored in json.loads(output) or [] for check in scored["checks"]]
@@ -44,7 +44,7 @@ def cost(command: list[str], runs: int) -> list[float]:
     """The medians of wall seconds, CPU seconds and peak megabytes."""
     samples = []
     for _ in range(runs):
-        completed = _process.run([sys.executable, "-S", "-c", METER, *command], timeout=600)
+        completed = processes.run([sys.executable, "-S", "-c", METER, *command], timeout=600)
         if completed.stderr:
             sys.exit(completed.stderr)
         samples.append([float(figure) for figure in completed.stdout.split()])

@@ -19,14 +19,14 @@ from pathlib import Path
 
 import psutil
 
-from pytest_k8sha._clock import Deadline
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.providers.base import ClusterState, Request
-from pytest_k8sha.providers.local.control import Control
-from pytest_k8sha.providers.local.options import LocalOptions
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.providers.base import ClusterState, Request
+from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.clock import Deadline
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import Settings
 
 TARGETS = {"api": 3.5, "service_account": 4.5}
 MEMORY_TARGET = 500

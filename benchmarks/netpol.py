@@ -14,18 +14,18 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from pytest_k8sha import _clock
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings, bundled
-from pytest_k8sha.tenancy.network.agnhost import Agent
-from pytest_k8sha.tenancy.network.cases import PolicyTestBed
-from pytest_k8sha.tenancy.network.connectivity_matrix import Expected
-from pytest_k8sha.tenancy.network.convergence import stopwatch
-from pytest_k8sha.tenancy.network.probe_pods import CONTROL
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent
+from pytest_k8sha.rules.tenancy.network.cases import PolicyTestBed
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected
+from pytest_k8sha.rules.tenancy.network.convergence import stopwatch
+from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
 
 DENY = {
     "metadata": {"name": "deny"},
@@ -64,9 +64,9 @@ def main(order: str) -> None:
         try:
             keeper.provide(folder, from_options([order], registry), reuse=False)
             cluster = next(iter(Fleet.open(folder, registry).values()))
-            began = _clock.now()
+            began = clock.now()
             field = PolicyTestBed.make(cluster)
-            print(f"nine pods, and a first table of {len(field.ways)} cells, in {_clock.now() - began:.1f} s")
+            print(f"nine pods, and a first table of {len(field.ways)} cells, in {clock.now() - began:.1f} s")
             show(field)
             enforcement(field)
         finally:

@@ -16,8 +16,8 @@ import sys
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -129,17 +129,17 @@ class Serving:
         if mode == "delay":
             place.delay = amount
             return None
-        before = _clock.now()
+        before = clock.now()
         place.mode = mode
         if mode == "refused" and place.server:
             place.server.close()
-        began = (before, _clock.now())
+        began = (before, clock.now())
         await asyncio.sleep(amount)
-        before = _clock.now()
+        before = clock.now()
         if mode == "refused":
             await self._listen(place)
         place.mode = "ok"
-        return [began, (before, _clock.now())]
+        return [began, (before, clock.now())]
 
 
 @dataclass
@@ -149,12 +149,12 @@ class Server:
     folder: Path
     count: int = 1
     ports: list[int] = field(default_factory=list)
-    _program: _process.Program | None = None
+    _program: processes.Program | None = None
 
     def __enter__(self) -> Self:
         log = self.folder / "server.log"
         argv = [sys.executable, "-m", "benchmarks.outages", str(self.count)]
-        self._program = _process.start(argv, log=log, die_with_parent=True, detached=True)
+        self._program = processes.start(argv, log=log, die_with_parent=True, detached=True)
         line = eventually(lambda: log.read_text() if log.exists() else "", timeout=60, accept=lambda t: "]\n" in t)
         self._control, *self.ports = json.loads(line)
         return self
@@ -175,10 +175,10 @@ class Server:
         assert self._program
         moments = []
         for number, pause in ((signal.SIGSTOP, seconds), (signal.SIGCONT, 0.0)):
-            before = _clock.now()
+            before = clock.now()
             self._program.signal(number)
-            moments.append((before, _clock.now()))
-            _clock.pause(pause)
+            moments.append((before, clock.now()))
+            clock.pause(pause)
         return Truth(*moments)
 
     def delay(self, seconds: float, place: int = 0) -> None:
@@ -195,5 +195,5 @@ class Server:
 
 
 if __name__ == "__main__":
-    _process.raise_priority()  # it is the yardstick: it must not wait for what it is to measure
+    processes.raise_priority()  # it is the yardstick: it must not wait for what it is to measure
     asyncio.run(Serving(int(sys.argv[1])).run())

@@ -22,11 +22,11 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from benchmarks.outages import KINDS, Server, Truth
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.outage import Outage
-from pytest_k8sha.probes.sample import SampleFile
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.outage import Outage
+from pytest_k8sha.faults.probes.sample import SampleFile
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -81,9 +81,9 @@ def run(kind: str, length: float, *, rate: float = 10.0, timeout: float | None =
         with availability(server.url(), rate=rate, timeout=timeout) as probe:
             truths = []
             for one in ("refused", "reset") if kind == FLAPPING else (kind,) if length else ():
-                _clock.pause(BETWEEN if truths else 0.0)
+                clock.pause(BETWEEN if truths else 0.0)
                 truths.append(server.out(one, length))
-            over = _clock.now() + (0.0 if length else 1.0)
+            over = clock.now() + (0.0 if length else 1.0)
             # Two successes that were sent after it: then its end has been seen.
             eventually(lambda: sum(s.ok and s.sent > over for s in probe.samples()) > 1, timeout=60, interval=0.05)
         return Run(kind, length, truths, probe.outage())
@@ -99,7 +99,7 @@ def pace(seconds: float = 10.0, rate: float = 200.0) -> tuple[float, int]:
     """The share of samples that left within half a period, and how many there were."""
     with TemporaryDirectory() as folder, Server(Path(folder)) as server:
         with availability(server.url(), rate=rate) as probe:
-            _clock.pause(seconds)
+            clock.pause(seconds)
         outage = probe.outage()
         return outage.sent / len(outage.samples), len(outage.samples)
 
@@ -113,7 +113,7 @@ def reading(count: int = 60_000) -> float:
             for k in range(count)
         )
         path.write_text("{}\n" + "".join(json.dumps(line) + "\n" for line in lines))
-        before = _clock.now()
+        before = clock.now()
         file = SampleFile(path)
         file.more()
         outage = Outage(file.samples)
@@ -121,7 +121,7 @@ def reading(count: int = 60_000) -> float:
         assert outage.longest.hi
         assert outage.latency(0.99).hi
         assert file.digest()
-        return _clock.now() - before
+        return clock.now() - before
 
 
 def promised(kept: bool) -> str:  # noqa: FBT001 - a word for it

@@ -15,10 +15,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from pytest_k8sha import _clock
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.safety.hash_chain import Record, read, verify
 from pytest_k8sha.reports.html import render, write
 from pytest_k8sha.reports.merge import merge
-from pytest_k8sha.safety.hash_chain import Record, read, verify
 
 SEVERITIES = ("critical", "high", "medium", "low")
 
@@ -66,7 +66,7 @@ def main(results: int) -> None:
     for name, (checks, clusters, share, findings) in CASES.items():
         with TemporaryDirectory() as folder:
             path = Path(folder, "record.jsonl")
-            marks = [_clock.now()]
+            marks = [clock.now()]
             with Record(path) as record:
                 record.append("run.start", {"run": "benchmark"})
                 for n in range(results):
@@ -74,13 +74,13 @@ def main(results: int) -> None:
                     data = result(n % checks, n // checks % clusters, failed=failed, findings=findings)
                     record.append("result", data)
                 record.append("run.end", {"exitstatus": 0})
-            marks.append(_clock.now())
+            marks.append(clock.now())
             assert verify(path, record.head, record.length).ok
-            marks.append(_clock.now())
+            marks.append(clock.now())
             model = merge([read(path)])
-            marks.append(_clock.now())
+            marks.append(clock.now())
             page = write(render(model), Path(folder))
-            marks.append(_clock.now())
+            marks.append(clock.now())
             written, verified, loaded, made = (after - before for before, after in pairwise(marks))
             size = page.stat().st_size / 1e6
             print(

@@ -13,7 +13,8 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from pytest_k8sha import _clock, reports
+from pytest_k8sha import reports
+from pytest_k8sha.core import clock
 from tests.integration.browser import Visitor, chromium
 from tests.unit import problem_sample
 
@@ -33,9 +34,9 @@ def main(findings: int) -> None:
     """Opens the page five times. Filters with all entries open, which is the slowest case."""
     with TemporaryDirectory() as folder, chromium() as browser:
         record = problem_sample.write(Path(folder, "record.jsonl"), findings)
-        start = _clock.now()
+        start = clock.now()
         path = reports.make([record], Path(folder))
-        print(f"{findings:,} findings: {path.stat().st_size / 1e6:.1f} MB, written in {_clock.now() - start:.1f} s")
+        print(f"{findings:,} findings: {path.stat().st_size / 1e6:.1f} MB, written in {clock.now() - start:.1f} s")
         opening, filtering = [], []
         for _ in range(5):
             visit = Visitor(browser)

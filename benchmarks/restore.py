@@ -12,22 +12,22 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.manifests import backup, completeness
-from pytest_k8sha.backup.manifests.restore import restore
-from pytest_k8sha.backup.plan import EtcdPlan
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import ClusterOrder
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import ClusterOrder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.disaster_recovery.backup.manifests import backup, completeness
+from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore
+from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
 from pytest_k8sha.systems.etcd import content
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd.gateway import Gateway
 
 if TYPE_CHECKING:
-    from pytest_k8sha.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.base import ClusterState
 
 WIDTH = 0.25
 """Seconds that the error bar of an RTO may be wide, at ten probes a second."""
@@ -92,21 +92,21 @@ class Bench:
         self._run.close(clean=True)
 
     def manifests(self) -> None:
-        clock = _clock.Deadline(0)
+        timer = clock.Deadline(0)
         written = backup.make(self.source, self._folder / "backup")
-        ratio(f"backup of {len(written.objects)} objects", clock.spent, 10)
+        ratio(f"backup of {len(written.objects)} objects", timer.spent, 10)
         target = self.cluster("target")
-        clock = _clock.Deadline(0)
+        timer = clock.Deadline(0)
         done = restore(written, target)
         found = completeness.compare(written.objects, *backup.inventory(target))
-        ratio(f"restored ({done.applied}) and compared", clock.spent, 60)
+        ratio(f"restored ({done.applied}) and compared", timer.spent, 60)
         assert found.complete, found.counts
 
     def etcd(self) -> None:
         space = self.source.create_namespace("drill")
-        clock = _clock.Deadline(0)
+        timer = clock.Deadline(0)
         found = drill.run(self.source, EtcdPlan(), space, self._folder)
-        ratio(f"etcd restore, 3 members, {len(found.taken.content)} keys", clock.spent, 90)
+        ratio(f"etcd restore, 3 members, {len(found.taken.content)} keys", timer.spent, 90)
         assert not any(member.difference for member in found.members)
         assert found.rto is not None
         print(f"RTO {found.rto} s, RPO {found.loss.rpo(found.inject)} s; {found.rta}")
@@ -116,13 +116,13 @@ class Bench:
     def equality(self) -> None:
         write(self.source, KEYS)
         members = Gateway.all_of(self.source.storage.access)[:2]
-        clock = _clock.Deadline(0)
+        timer = clock.Deadline(0)
         revision = min(member.revision for member in members)
         with ThreadPoolExecutor(len(members)) as pool:
             one, other = pool.map(lambda member: member.content(revision), members)
         assert not content.compare(one, other)
         assert content.digest(one) == content.digest(other)
-        ratio(f"equality of {len(one)} keys, read from two members", clock.spent, 10)
+        ratio(f"equality of {len(one)} keys, read from two members", timer.spent, 10)
 
 
 PARTS = {"manifests": Bench.manifests, "etcd": Bench.etcd, "equality": Bench.equality}

@@ -18,8 +18,8 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.safety.hash_chain import read
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.safety.hash_chain import read
 
 TARGET = 30.0
 COMMAND = [sys.executable, "-m", "pytest_k8sha.cli"]
@@ -29,13 +29,13 @@ def main(times: int) -> None:
     with tempfile.TemporaryDirectory(prefix="k8sha-bench-") as folder:
         env = {**os.environ, "K8SHA_STATE": str(Path(folder) / "state")}
         try:
-            clock = _clock.Deadline(0)
-            done = _process.run([*COMMAND, "up"], timeout=1800, env=env, check=False)
+            timer = clock.Deadline(0)
+            done = processes.run([*COMMAND, "up"], timeout=1800, env=env, check=False)
             assert done.code == 0, done.stderr
-            print(f"two clusters, four control-plane members: up in {clock.spent:.1f} s")
+            print(f"two clusters, four control-plane members: up in {timer.spent:.1f} s")
             judge("best", min(one(Path(folder) / f"out-{number}", env).command for number in range(times)), TARGET)
         finally:
-            _process.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
+            processes.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
 
 
 class Took(NamedTuple):
@@ -52,9 +52,9 @@ def judge(what: str, seconds: float, target: float) -> None:
 
 def one(out: Path, env: dict[str, str], *words: str) -> Took:
     """One `k8sha run`, and what it says of itself."""
-    clock, before = _clock.Deadline(0), _busy()
-    done = _process.run([*COMMAND, "run", "--out", out, "--json", *words], timeout=900, env=env, check=False)
-    spent, busy = clock.spent, _busy() - before
+    timer, before = clock.Deadline(0), _busy()
+    done = processes.run([*COMMAND, "run", "--out", out, "--json", *words], timeout=900, env=env, check=False)
+    spent, busy = timer.spent, _busy() - before
     assert done.code in {0, 1}, done.stderr
     totals = {cluster["name"]: cluster["totals"] for cluster in json.loads(done.stdout)["clusters"]}
     lines = read(out / "record.jsonl").lines

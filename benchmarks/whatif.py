@@ -24,17 +24,18 @@ from typing import TYPE_CHECKING
 import psutil
 
 from benchmarks.large_cluster import local_cluster
-from pytest_k8sha import _clock, _process, reports
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
-from pytest_k8sha.providers.twin.store import Store
+from pytest_k8sha import reports
+from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
+from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif import source_objects as build
 from tests.integration.whatif.source_objects import ZONE, Object, manifest
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
 
 ZONES = ("eu-1a", "eu-1b", "eu-1c")
 PODS_PER_NODE, WORKLOADS_PER_NAMESPACE = 10, 10
@@ -153,21 +154,21 @@ def measure(cluster: Cluster, mode: str, folder: Path) -> None:
     """Samples the memory of the command and its descendants five times a second."""
     (command, rest), log = COMMANDS[mode], folder / "log"
     options = [f"--cluster=large=context,kubeconfig={cluster.state.kubeconfig}", f"--out={folder / 'out'}"]
-    clock, peak = _clock.Deadline(1800), Counter[str]()
-    program = _process.start(
+    deadline, peak = clock.Deadline(1800), Counter[str]()
+    program = processes.start(
         [sys.executable, "-m", "pytest_k8sha.cli", *command, *options, *rest], log=log, die_with_parent=True
     )
     root, python = psutil.Process(program.pid), psutil.Process().exe()
-    while program.code is None and not clock.passed:
+    while program.code is None and not deadline.passed:
         memory = Counter[str]()
         with suppress(psutil.Error):
             for process in (root, *root.children(recursive=True)):
                 with suppress(psutil.Error):
                     memory["k8sha" if process.exe() == python else "the copy"] += process.memory_info().rss
         peak |= memory
-        _clock.pause(0.2)
+        clock.pause(0.2)
     print(
-        f"  {mode}: {clock.spent:.0f} s; peak RSS:",
+        f"  {mode}: {deadline.spent:.0f} s; peak RSS:",
         ", ".join(f"{name} {rss / 1e6:.0f} MB" for name, rss in peak.items()),
     )
     assert program.code is not None, "the command did not finish"

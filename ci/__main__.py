@@ -13,8 +13,8 @@ import click
 from ci import history, rotation
 from ci.lanes import MACHINE, QUICK, ROOT, Lane, chosen, from_environment
 from ci.scheduler import Scheduler
-from pytest_k8sha._signals import Interruption
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.signals import Interruption
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

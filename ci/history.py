@@ -9,7 +9,7 @@ import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from pytest_k8sha import _process
+from pytest_k8sha.core import processes
 
 SESSION = 8 * 3600
 """Seconds. Where nothing else tells which version was tested last, it is the newest that is so much older than this."""
@@ -51,7 +51,7 @@ class History:
 
 def _git(folder: Path, *words: str, **env: str) -> str:
     """What git prints; empty when it refuses."""
-    done = _process.run(["git", *words], timeout=120, cwd=folder, env={**os.environ, **env}, check=False)
+    done = processes.run(["git", *words], timeout=120, cwd=folder, env={**os.environ, **env}, check=False)
     return done.stdout.strip() if done.code == 0 else ""
 
 

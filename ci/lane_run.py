@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ci.lanes import ROOT, Lane
-from pytest_k8sha import _clock, _process
+from pytest_k8sha.core import clock, processes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -58,9 +58,9 @@ def end(runs: Sequence[LaneRun]) -> None:
         for program in running:
             with suppress(ProcessLookupError):
                 os.killpg(program.pid, number)
-        clock = _clock.Deadline(grace)
+        timer = clock.Deadline(grace)
         for program in running:
-            program.wait(clock.left)
+            program.wait(timer.left)
 
 
 class LaneRun:
@@ -69,10 +69,10 @@ class LaneRun:
     def __init__(self, lane: Lane, folder: Path, limit: float) -> None:
         folder.mkdir(parents=True)
         self.lane, self._folder = lane, folder
-        self._clock = _clock.Deadline(limit)
+        self._clock = clock.Deadline(limit)
         argv = lane.argv(folder / "tests.jsonl")
         # A session of its own, so that all that it has started can be told to end.
-        self.program = _process.start(argv, log=folder / "output", cwd=ROOT, detached=True, die_with_parent=True)
+        self.program = processes.start(argv, log=folder / "output", cwd=ROOT, detached=True, die_with_parent=True)
         self.seconds = 0.0
         self.problem = ""
         """Why the lane is no good, besides tests that failed."""

@@ -11,7 +11,7 @@ import click
 from ci import history
 from ci.lane_run import LaneRun, counts, end
 from ci.lanes import ROOT, Lane
-from pytest_k8sha import _clock
+from pytest_k8sha.core import clock
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -30,7 +30,7 @@ class Scheduler:
 
     def __init__(self, lanes: dict[str, Lane], passed: history.History, folder: Path, seconds: float = inf) -> None:
         self.lanes, self._history, self._folder = lanes, passed, folder
-        self.clock = _clock.Deadline(seconds)
+        self.clock = clock.Deadline(seconds)
         self._margin = 1.0 if seconds < inf else 3.0
         self.tree, self._commit = history.tree(ROOT), history.commit(ROOT)
         self._changes: dict[str, list[str] | None] = {self.tree: []}
@@ -79,7 +79,7 @@ class Scheduler:
                 for run in [run for run in self._running if run.over()]:
                     self._running.remove(run)
                     self._ended(run)
-                _clock.pause(0.1)
+                clock.pause(0.1)
         finally:  # after Ctrl-C, the failures so far are still shown
             self._stop(self._running)
             for run in self._running:
@@ -142,7 +142,7 @@ class Scheduler:
 
     def _remember(self, run: LaneRun) -> None:
         if run.proved:
-            now = _clock.wall().isoformat(timespec="seconds")
+            now = clock.wall().isoformat(timespec="seconds")
             lane, seconds = run.lane, round(run.seconds)
             self._history.add(history.Run(lane.name, self.tree, self._words(lane), seconds, now))
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock, _process, _wait
+from pytest_k8sha.core import clock, processes, wait
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).parents[1]
 LONG = 5.0
 """Seconds from which on it is told what a part of a test waited for."""
-_PASSED_OVER = {module.__file__ for module in (_clock, _process, _wait)}
+_PASSED_OVER = {module.__file__ for module in (clock, processes, wait)}
 
 
 def waits_for(frame: FrameType | None) -> str:
@@ -33,7 +33,7 @@ def waits_for(frame: FrameType | None) -> str:
     place = ""
     while frame is not None:
         code = frame.f_code
-        if code is _wait.eventually.__code__:
+        if code is wait.eventually.__code__:
             return str(frame.f_locals.get("what") or getattr(frame.f_locals["probe"], "__name__", ""))
         if not place and code.co_filename not in _PASSED_OVER and _is_ours(code.co_filename):
             place = f"{code.co_name} in {Path(code.co_filename).relative_to(ROOT)}"
@@ -70,7 +70,7 @@ class Watch:
 
     def _look(self) -> None:
         never = threading.Event()
-        while not never.wait(0.25):  # not `_clock.pause`: tests replace it by a leap of their own clock
+        while not never.wait(0.25):  # not `core.clock.pause`: tests replace it by a leap of their own clock
             self._seen[waits_for(_frames().get(self._main))] += 1
 
     @pytest.hookimpl(wrapper=True)

@@ -6,51 +6,48 @@ imports no client, no YAML and no HTTP.
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import MovedModules
+from pytest_k8sha import _compat
 
 __version__ = "0.1.0"
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.catalogue import check
-    from pytest_k8sha.checks.denial import expect_denied
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.model import Impact, ObjectRef, Severity, Verdict, nonce
-    from pytest_k8sha.probes.api import apiread, apiwrite
-    from pytest_k8sha.probes.availability import availability
-    from pytest_k8sha.probes.pod_target import inside
-    from pytest_k8sha.probes.target import Target
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+    from pytest_k8sha.core.model import Impact, ObjectRef, Severity, Verdict, nonce
+    from pytest_k8sha.faults.probes.api import apiread, apiwrite
+    from pytest_k8sha.faults.probes.availability import availability
+    from pytest_k8sha.faults.probes.pod_target import inside
+    from pytest_k8sha.faults.probes.target import Target
+    from pytest_k8sha.rules.catalogue import check
+    from pytest_k8sha.rules.denial import expect_denied
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 _EXPORTS = {
-    "Cluster": "pytest_k8sha.fleet.cluster",
-    "Fleet": "pytest_k8sha.fleet.fleet",
-    "Impact": "pytest_k8sha.model",
-    "Inconclusive": "pytest_k8sha.errors",
-    "Judge": "pytest_k8sha.checks.judge",
-    "K8shaError": "pytest_k8sha.errors",
-    "NotEvaluated": "pytest_k8sha.errors",
-    "ObjectRef": "pytest_k8sha.model",
-    "Persona": "pytest_k8sha.tenancy.tenant",
-    "Severity": "pytest_k8sha.model",
-    "Target": "pytest_k8sha.probes.target",
-    "Tenant": "pytest_k8sha.tenancy.tenant",
-    "Verdict": "pytest_k8sha.model",
-    "apiread": "pytest_k8sha.probes.api",
-    "apiwrite": "pytest_k8sha.probes.api",
-    "availability": "pytest_k8sha.probes.availability",
-    "check": "pytest_k8sha.checks.catalogue",
-    "expect_denied": "pytest_k8sha.checks.denial",
-    "inside": "pytest_k8sha.probes.pod_target",
-    "nonce": "pytest_k8sha.model",
+    "Cluster": "pytest_k8sha.clusters.cluster",
+    "Fleet": "pytest_k8sha.clusters.fleet",
+    "Impact": "pytest_k8sha.core.model",
+    "Inconclusive": "pytest_k8sha.core.errors",
+    "Judge": "pytest_k8sha.rules.judge",
+    "K8shaError": "pytest_k8sha.core.errors",
+    "NotEvaluated": "pytest_k8sha.core.errors",
+    "ObjectRef": "pytest_k8sha.core.model",
+    "Persona": "pytest_k8sha.rules.tenancy.tenant",
+    "Severity": "pytest_k8sha.core.model",
+    "Target": "pytest_k8sha.faults.probes.target",
+    "Tenant": "pytest_k8sha.rules.tenancy.tenant",
+    "Verdict": "pytest_k8sha.core.model",
+    "apiread": "pytest_k8sha.faults.probes.api",
+    "apiwrite": "pytest_k8sha.faults.probes.api",
+    "availability": "pytest_k8sha.faults.probes.availability",
+    "check": "pytest_k8sha.rules.catalogue",
+    "expect_denied": "pytest_k8sha.rules.denial",
+    "inside": "pytest_k8sha.faults.probes.pod_target",
+    "nonce": "pytest_k8sha.core.model",
 }
-
-sys.meta_path.append(MovedModules())
 
 __all__ = [
     "Cluster",
@@ -86,3 +83,6 @@ def __getattr__(name: str) -> Any:
 
 def __dir__() -> list[str]:
     return sorted([*__all__, "__version__"])
+
+
+_compat.install()

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from socketserver import BaseServer
 from typing import TypeVar
 
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core.wait import eventually
 
 Server = TypeVar("Server", bound=BaseServer)
 

@@ -20,8 +20,8 @@ from tests.child import LIGHT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.providers.base import ClusterState
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.core.settings import Settings
 
 pytest_plugins = ["pytester", "tests.idle_clusters"]
 
@@ -70,10 +70,10 @@ def kept(state: Path, order: str = "local=local") -> Iterator[KeptCluster]:
     """One real local cluster, as `k8sha up` keeps it, for the time of the block; ``state`` is a folder for it."""
     from dataclasses import replace
 
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.fleet.spec import from_options
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.spec import from_options
+    from pytest_k8sha.core.settings import Settings
 
     settings = replace(Settings.from_environment(), state=state)
     with pytest.MonkeyPatch.context() as patch:
@@ -98,16 +98,16 @@ def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[KeptClus
 @pytest.fixture
 def leaps(monkeypatch: pytest.MonkeyPatch) -> None:
     """A pause ends at once, and the clock shows that its time has passed. For tests that start no threads."""
-    from pytest_k8sha import _clock
+    from pytest_k8sha.core import clock
 
-    real, ahead = _clock.time, 0.0
+    real, ahead = clock.time, 0.0
 
     def sleep(seconds: float) -> None:
         nonlocal ahead
         ahead += seconds
 
     leaping = SimpleNamespace(monotonic=lambda: real.monotonic() + ahead, time=lambda: real.time() + ahead, sleep=sleep)
-    monkeypatch.setattr(_clock, "time", leaping)
+    monkeypatch.setattr(clock, "time", leaping)
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -133,7 +133,7 @@ def nothing_outside(outside: Path) -> Iterator[None]:
 def no_surprises() -> Iterator[None]:
     """The developer's own pytest and cluster settings do not reach the tests. The programs are those of the user's
     cache, also where a test gives its child process another home: nothing is built twice."""
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.core.settings import Settings
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("K8SHA_CACHE", str(Settings.from_environment().cache))

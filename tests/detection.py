@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.mutants import ExpectedFinding, Mutant
+    from pytest_k8sha.rules.mutants import ExpectedFinding, Mutant
 
 FIELDS = ("verdict", "subject", "name", "code", "seen", "rule", "remedy")
 LISTED = 40

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process, _registry
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.lint import rules
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import processes, registry
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.lint import rules
 
 PROJECT = Path(__file__).parents[1] / "examples" / "system-memcached"
 PACKAGE = "k8sha_memcached"
@@ -28,7 +28,7 @@ MUTANT_NAME = f"{PACKAGE}/{MUTANT.name}"
 def install_wheel(site: Path) -> Path:
     """Builds the wheel and installs it with pip. Returns ``site``, for the import path."""
     pip = [sys.executable, "-m", "pip", "install", "--no-deps", "--no-index", "--no-build-isolation", "--no-cache-dir"]
-    _process.run([*pip, "--target", site, PROJECT], timeout=300)
+    processes.run([*pip, "--target", site, PROJECT], timeout=300)
     return site
 
 
@@ -62,7 +62,7 @@ def installed(site: Path) -> Iterator[Path]:
 
 
 def _clear_caches() -> None:
-    for function in (_registry.systems, _registry._load, rules.rule_of):
+    for function in (registry.systems, registry._load, rules.rule_of):
         function.cache_clear()
 
 

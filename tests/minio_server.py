@@ -14,8 +14,8 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,7 +29,7 @@ OFFLINE = {"MINIO_UPDATE": "off", "MC_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "
 
 def provided(*arguments: str) -> str:
     """Returns the folder with ``minio`` and ``mc``, or for ``"image"`` the image. Skips the test if there is none."""
-    done = _process.run([ROOT / "ci" / "minio", *arguments], timeout=900, check=False, env=dict(os.environ))
+    done = processes.run([ROOT / "ci" / "minio", *arguments], timeout=900, check=False, env=dict(os.environ))
     if done.code == UNAVAILABLE:
         pytest.skip(f"MinIO is not available: {done.stderr.strip()[-500:]}")
     assert done.code == 0, done.stderr
@@ -91,7 +91,7 @@ def minio_server(
     }
     data, log = folder / "data", folder / "minio.log"
     data.mkdir(parents=True, exist_ok=True)
-    process = _process.start(
+    process = processes.start(
         [program, "server", "--quiet", "--address", address, data], log=log, env=env, die_with_parent=True
     )
 

@@ -8,9 +8,9 @@ import tarfile
 from collections.abc import Mapping
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from pytest_k8sha.providers.local.download import Release, release_of
-from pytest_k8sha.providers.local.programs import ETCD_VERSION, KWOK_VERSION
-from pytest_k8sha.settings import DEFAULT_KUBERNETES
+from pytest_k8sha.clusters.providers.local.download import Release, release_of
+from pytest_k8sha.clusters.providers.local.programs import ETCD_VERSION, KWOK_VERSION
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 
 class Files(ThreadingHTTPServer):

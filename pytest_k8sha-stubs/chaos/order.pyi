@@ -1,1 +1,1 @@
-from pytest_k8sha.chaos.spec import *
+from pytest_k8sha.faults.chaos.spec import *

@@ -1,1 +1,1 @@
-from pytest_k8sha.cluster_comparison.engines import *
+from pytest_k8sha.disaster_recovery.multicluster.engines import *

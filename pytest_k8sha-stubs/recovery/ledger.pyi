@@ -1,1 +1,1 @@
-from pytest_k8sha.probes.ledger import *
+from pytest_k8sha.faults.probes.ledger import *

@@ -1,1 +1,1 @@
-from pytest_k8sha.probes.stores import *
+from pytest_k8sha.faults.probes.stores import *

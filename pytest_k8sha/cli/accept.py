@@ -54,11 +54,11 @@ def accept(
     check, cluster, subject and cause code, and nothing else.
     """
     from pytest_k8sha.cli import console, damaged_records
+    from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load, teams
     from pytest_k8sha.reports.exceptions import apply, rule_for
     from pytest_k8sha.reports.exceptions_file import add
     from pytest_k8sha.reports.findings import all_inconclusive_subjects, offenders
-    from pytest_k8sha.safety.hash_chain import files
 
     model = teams.select(load(files(record)), team, namespace)
     damaged_records.warn(model.digests)
@@ -85,7 +85,7 @@ def accept(
 def _find(finding: str, model: ReportModel) -> list[Offender]:
     """Returns the finding with this id, the only finding of this check, or the findings of this problem or cause.
     Raises `UsageError`."""
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, offenders
 
     matching = {
@@ -145,21 +145,21 @@ def _text(offender: Offender) -> str:
 
 def _date(text: str | None) -> date:
     """Parses ``--until``. Raises `UsageError` for an invalid date or one in the past."""
-    from pytest_k8sha import _clock
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core import clock
+    from pytest_k8sha.core.errors import UsageError
 
     try:
         day = date.fromisoformat(_required("--until", text))
     except ValueError as error:
         raise UsageError("--until takes a date", value=text, allowed=["2027-02-01"]) from error
-    today = _clock.wall().date()
+    today = clock.wall().date()
     if day < today:
         raise UsageError("--until is in the past", value=text, remedy=f"name {today} or a later day")
     return day
 
 
 def _required(option: str, value: str | None) -> str:
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     if not value or not value.strip():
         raise UsageError(f"an exception needs {option}", remedy="k8sha accept FINDING --until DATE --reason TEXT")

@@ -16,8 +16,8 @@ from typing import Any, NoReturn
 import click
 
 from pytest_k8sha import __version__
-from pytest_k8sha._text import printable, printable_json
-from pytest_k8sha.errors import K8shaError, describe
+from pytest_k8sha.core.errors import K8shaError, describe
+from pytest_k8sha.core.text import printable, printable_json
 
 INTERRUPTED = 130
 NOTHING_EVALUATED = 5

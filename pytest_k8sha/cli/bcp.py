@@ -8,19 +8,19 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha import _clock, _files
-from pytest_k8sha._text import one_line
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import NOTHING_EVALUATED
-from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.core import clock, files
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from datetime import date, datetime
 
-    from pytest_k8sha.continuity.calendar import Occurrence
-    from pytest_k8sha.continuity.files import Files
-    from pytest_k8sha.continuity.history import History
+    from pytest_k8sha.disaster_recovery.continuity.calendar import Occurrence
+    from pytest_k8sha.disaster_recovery.continuity.files import Files
+    from pytest_k8sha.disaster_recovery.continuity.history import History
 
 
 _paths = click.argument("paths", nargs=-1, metavar="[FILE]…", type=click.Path(path_type=Path))
@@ -40,9 +40,9 @@ _records = click.option(
 
 
 def _load(paths: Sequence[Path], records: Sequence[Path], today: datetime | None) -> tuple[Files, History, date]:
-    from pytest_k8sha.continuity import files, review
+    from pytest_k8sha.disaster_recovery.continuity import files, review
 
-    day, opened = (today or _clock.wall()).date(), files.load(paths or [Path()])
+    day, opened = (today or clock.wall()).date(), files.load(paths or [Path()])
     for problem in review.unread(opened):
         console.note(one_line(f"note: {problem}"))
     return opened, _history(records, day, opened.checks), day
@@ -50,7 +50,7 @@ def _load(paths: Sequence[Path], records: Sequence[Path], today: datetime | None
 
 def _history(records: Sequence[Path], day: date, checks: set[str]) -> History:
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.continuity import history
+    from pytest_k8sha.disaster_recovery.continuity import history
 
     loaded = history.load(records, day, checks)
     damaged_records.warn(loaded.records)
@@ -88,7 +88,7 @@ def check(
     """
     from dataclasses import asdict
 
-    from pytest_k8sha.continuity import files, metrics, review
+    from pytest_k8sha.disaster_recovery.continuity import files, metrics, review
     from pytest_k8sha.reports.labels import plural
 
     opened, history, day = _load(paths, records, today)
@@ -121,11 +121,11 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
 
     The last FILE is created if it does not exist. Comments in the files are preserved.
     """
-    from pytest_k8sha.continuity import files, follow_up
+    from pytest_k8sha.disaster_recovery.continuity import files, follow_up
 
     paths = paths or (Path(),)
     checks = files.load([*paths[:-1], *filter(Path.exists, paths[-1:])]).checks
-    lines = follow_up.update(paths, _history(records, _clock.wall().date(), checks))
+    lines = follow_up.update(paths, _history(records, clock.wall().date(), checks))
     console.say("\n".join(map(one_line, lines)) or "no improvement is open")
 
 
@@ -194,8 +194,8 @@ def calendar(
 
     Exit code 1 when a drill or an improvement is overdue, 5 when the year has no drill, else 0.
     """
-    from pytest_k8sha.continuity.calendar import as_icalendar, occurrences
-    from pytest_k8sha.notifications import delivery, receivers
+    from pytest_k8sha.core.notifications import delivery, receivers
+    from pytest_k8sha.disaster_recovery.continuity.calendar import as_icalendar, occurrences
 
     recipients = receivers.resolve(notify) if notify else []
     opened, history, day = _load(paths, records, today)
@@ -246,6 +246,6 @@ def _show(entries: Sequence[Occurrence], opened: Files, day: date, year: int | N
 def _write(path: Path, content: str | bytes) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _files.write(path, content, mode=0o644)
+        files.write(path, content, mode=0o644)
     except OSError as error:
         raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error

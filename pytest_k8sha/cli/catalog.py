@@ -10,7 +10,7 @@ import click
 from pytest_k8sha.cli import options
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.catalogue import Catalogue
+    from pytest_k8sha.rules.catalogue import Catalogue
 
 COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls", "mutants")
 
@@ -43,10 +43,10 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
 def read(folders: tuple[Path, ...] = ()) -> Catalogue:
     """Returns the catalogue of the folders, or of the bundled suites, with the bundled mutants and those of all
     installed systems."""
-    from pytest_k8sha._registry import systems
-    from pytest_k8sha.checks.catalogue import Catalogue
-    from pytest_k8sha.checks.mutants import of_system
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.registry import systems
+    from pytest_k8sha.core.settings import bundled
+    from pytest_k8sha.rules.catalogue import Catalogue
+    from pytest_k8sha.rules.mutants import of_system
 
     catalogue = Catalogue.of(folders or [bundled("suites")])
     named = [*mutants(bundled("fixtures")).items()]
@@ -59,14 +59,14 @@ def read(folders: tuple[Path, ...] = ()) -> Catalogue:
 
 def mutants(fixtures: Path) -> dict[str, list[str]]:
     """Maps each mutant (``suite/name``) to the checks that must fail on it, sorted by mutant."""
-    from pytest_k8sha import _yaml
+    from pytest_k8sha.core import yaml_io
 
     checks_by_mutant = {}
     root = fixtures / "mutants"
     for path in sorted(root.rglob("*.yaml")):
         text = path.read_text()
         head, _, _ = text.partition("\npatch:")  # the patch is long and names no check
-        data = _yaml.load(head if "\nchecks:" in head else text)
+        data = yaml_io.load(head if "\nchecks:" in head else text)
         if isinstance(data, dict) and isinstance(data.get("checks"), list):
             checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = [
                 str(check) for check in data["checks"]

@@ -11,7 +11,7 @@ from pytest_k8sha.cli import chaos_run, options
 from pytest_k8sha.cli.subcommands import ExtensibleGroup
 
 if TYPE_CHECKING:
-    from pytest_k8sha.lint_engine.shapes import Bundle
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
 
 
 @click.group("chaos", cls=ExtensibleGroup)
@@ -48,11 +48,11 @@ def lint(
 
     Exit code 2 when a file cannot be read, 1 with errors, 5 without any experiment, else 0.
     """
-    from pytest_k8sha.chaos.lint import linter
-    from pytest_k8sha.chaos.lint.fix import fix_file
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.lint_engine import output
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.faults.chaos.lint import linter
+    from pytest_k8sha.faults.chaos.lint.fix import fix_file
+    from pytest_k8sha.rules.lint.engine import output
 
     if sarif and as_json:
         raise UsageError("the standard output is JSON or SARIF, not both", remedy="pass either --json or --sarif")
@@ -78,8 +78,8 @@ def lint(
 @options.debug
 def rules(*, markdown: bool, as_json: bool) -> None:
     """List every rule of the linter."""
-    from pytest_k8sha.chaos.lint import catalogue
     from pytest_k8sha.cli import console
+    from pytest_k8sha.faults.chaos.lint import catalogue
 
     all_rules = catalogue.rules()
     if as_json:
@@ -97,6 +97,6 @@ chaos.add_command(chaos_run.run)
 
 
 def _bundle(schemas: Path | None) -> Bundle | None:
-    from pytest_k8sha.chaos.lint.manifest_linters import load_schemas
+    from pytest_k8sha.rules.lint.chaos_linters import load_schemas
 
     return load_schemas(schemas) if schemas is not None else None

@@ -13,13 +13,13 @@ from pytest_k8sha.cli import options
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha._signals import Interruption
-    from pytest_k8sha.chaos.abort import Abort, ManualAbort
-    from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.core.signals import Interruption
+    from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.rules.judge import Judge
 
 
 @click.command("run")
@@ -62,14 +62,14 @@ def run(
     remove the fault. Exit code 0 when every fault took effect and was removed, and the service met its objective; 1
     otherwise, or when that is unknown; 2 when an experiment was refused.
     """
-    from pytest_k8sha._signals import Interruption
-    from pytest_k8sha.chaos import files
-    from pytest_k8sha.chaos.abort import Abort, ManualAbort
-    from pytest_k8sha.chaos.experiment import NotRecovered
-    from pytest_k8sha.checks.judge import Judge
     from pytest_k8sha.cli import chaos_view, console
-    from pytest_k8sha.errors import EnvironmentFailure, K8shaError, UsageError
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+    from pytest_k8sha.core.model import Verdict
+    from pytest_k8sha.core.signals import Interruption
+    from pytest_k8sha.faults.chaos import files
+    from pytest_k8sha.faults.chaos.abort import Abort, ManualAbort
+    from pytest_k8sha.faults.chaos.experiment import NotRecovered
+    from pytest_k8sha.rules.judge import Judge
 
     experiments = files.load(paths)
     abort = Abort.parse(abort_if) if abort_if else None
@@ -118,8 +118,8 @@ def _run(
     *,
     control: bool,
 ) -> dict[str, Any]:
-    from pytest_k8sha.chaos.runner import Trial
     from pytest_k8sha.cli.chaos_view import View
+    from pytest_k8sha.faults.chaos.runner import Trial
 
     with View(cluster.name, orders, probe, manual_abort) as view:
         trial = Trial(cluster, orders, abort, hand=manual_abort.look, tell=view.tell)
@@ -136,7 +136,7 @@ def _note(text: str) -> None:
 
 
 def _probe(url: str, rate: float, timeout: float, objective: str | None, journal: Journal | None = None) -> Probe:
-    from pytest_k8sha.probes.availability import availability
+    from pytest_k8sha.faults.probes.availability import availability
 
     return availability(url, rate=rate, timeout=timeout, objective=objective, journal=journal)
 
@@ -146,13 +146,13 @@ def _cluster(
     cluster: tuple[str, ...], fleet: Path | None, interruption: Interruption
 ) -> Iterator[tuple[Cluster, Journal]]:
     """Opens the single given cluster in a run of its own, and deletes the run's objects afterwards."""
-    from pytest_k8sha.errors import EnvironmentFailure, UsageError
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.fleet.recover import sweep
-    from pytest_k8sha.fleet.run import RunFolder
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.recover import sweep
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.suites.undo_handlers import WAYS
 
     settings, registry = Settings.from_environment(), Registry()

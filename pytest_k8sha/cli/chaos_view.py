@@ -9,8 +9,8 @@ import threading
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Self
 
-from pytest_k8sha import _clock
 from pytest_k8sha.cli import console
+from pytest_k8sha.core import clock
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from pytest_k8sha.chaos.abort import ManualAbort
-    from pytest_k8sha.chaos.experiment import Phase
-    from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.sample import Sample
+    from pytest_k8sha.faults.chaos.abort import ManualAbort
+    from pytest_k8sha.faults.chaos.experiment import Phase
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.sample import Sample
 
 KEY = "a"
 COLUMNS, SECOND = 60, 1.0
@@ -37,7 +37,7 @@ class View:
     def __init__(self, cluster: str, orders: Sequence[ExperimentSpec], probe: Probe | None, hand: ManualAbort) -> None:
         self._cluster, self._orders, self._probe, self._manual_abort = cluster, orders, probe, hand
         self._phases: list[tuple[ExperimentSpec, Phase]] = []
-        self._since = _clock.Deadline(0)
+        self._since = clock.Deadline(0)
         """The time since the last phase began."""
         self._message = ""
         self._stack = ExitStack()
@@ -66,10 +66,10 @@ class View:
             console.note(text)
 
     def tell(self, order: ExperimentSpec, phase: Phase) -> None:
-        """Shows that a phase began or ended. Called by `pytest_k8sha.chaos.runner.Trial`."""
+        """Shows that a phase began or ended. Called by `pytest_k8sha.faults.chaos.runner.Trial`."""
         if phase.ended is None:
             self._phases.append((order, phase))
-            self._since = _clock.Deadline(0)
+            self._since = clock.Deadline(0)
             self._message = ""
         if not self._is_terminal:
             status = "…" if phase.ended is None else f"{'done' if phase.ok else 'failed'}: {phase.said}"
@@ -104,7 +104,7 @@ class View:
         samples = self._probe.samples()
         left = budget_left(self._probe)
         return [
-            f"{sparkline(samples, _clock.now())}  {self._probe.target.name}",
+            f"{sparkline(samples, clock.now())}  {self._probe.target.name}",
             f"{figures(self._probe)}{left and '; ' + left}",
         ]
 

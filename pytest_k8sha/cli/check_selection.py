@@ -22,7 +22,7 @@ class Selection:
 
     @property
     def root(self) -> Path:
-        from pytest_k8sha.settings import bundled
+        from pytest_k8sha.core.settings import bundled
 
         return bundled("suites").parent if self.bundled else Path.cwd()
 
@@ -39,9 +39,9 @@ def select(
     Check ids are looked up in the given suites and paths, or in every bundled suite. Raises `UsageError` with the
     closest valid name.
     """
-    from pytest_k8sha.checks.catalogue import ID_PATTERN
-    from pytest_k8sha.errors import EnvironmentFailure, UsageError
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+    from pytest_k8sha.core.settings import bundled
+    from pytest_k8sha.rules.catalogue import ID_PATTERN
 
     suite_paths = {path.name: path for path in sorted(bundled("suites").iterdir()) if any(path.glob("test_*.py"))}
     selection = Selection()
@@ -75,8 +75,8 @@ def select(
 
 def _nodes(ids: Iterable[str], paths: Iterable[str]) -> list[str]:
     """Returns the node ids of the checks and groups. Raises `UsageError` for an id that is in none of the paths."""
-    from pytest_k8sha.checks.catalogue import Catalogue
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.rules.catalogue import Catalogue
 
     nodes = Catalogue.of(Path(path.partition("::")[0]) for path in paths).nodes
     groups = {check: [name for name in nodes if name.rpartition("-")[0] == check] for check in ids}

@@ -10,14 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._text import one_line, printable, printable_json
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.text import one_line, printable, printable_json
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from pytest_k8sha.providers.base import Progress
+    from pytest_k8sha.clusters.providers.base import Progress
 
 
 def say(text: str = "") -> None:
@@ -46,12 +45,12 @@ def working(title: str) -> Iterator[Progress]:
 
     A terminal also shows a spinner; elsewhere there are only plain lines. Thread-safe.
     """
-    clock, lock = _clock.Deadline(0), threading.Lock()
+    timer, lock = clock.Deadline(0), threading.Lock()
     if not sys.stderr.isatty():
 
         def plain(text: str) -> None:
             with lock:
-                note(f"{clock.spent:7.1f} s  {text}")
+                note(f"{timer.spent:7.1f} s  {text}")
 
         yield plain
         return
@@ -64,7 +63,7 @@ def working(title: str) -> Iterator[Progress]:
 
         def moving(text: str) -> None:
             with lock:
-                console.print(f"[dim]{clock.spent:7.1f} s[/dim]  {escape(printable(text))}")
+                console.print(f"[dim]{timer.spent:7.1f} s[/dim]  {escape(printable(text))}")
                 status.update(escape(printable(text)))
 
         yield moving
@@ -89,6 +88,3 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
     with console.capture() as capture:
         console.print(grid)
     say(capture.get().removesuffix("\n"))  # wrapping can move any word to the start of a line
-
-
-keep_earlier_names(__name__)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._text import one_line
 from pytest_k8sha.cli import console
-from pytest_k8sha.safety.hash_chain import damage_warning
+from pytest_k8sha.core.safety.hash_chain import damage_warning
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from pytest_k8sha.core.safety.hash_chain import RecordFile
     from pytest_k8sha.reports.model import Digest
-    from pytest_k8sha.safety.hash_chain import RecordFile
 
 
 def warn(records: Iterable[Digest | RecordFile]) -> None:

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha import _commands
 from pytest_k8sha.cli import options
+from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.providers.base import Progress
-    from pytest_k8sha.providers.local.programs import Finder
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.providers.local.programs import Finder
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.settings import Settings
 
 GOOD, WARNING, BAD = "good", "warning", "bad"
 
@@ -60,10 +60,10 @@ def doctor(cluster: tuple[str, ...], *, prepare: bool, as_json: bool) -> None:
     each given cluster responds, else 3.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.fleet.spec import from_options
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
-    from pytest_k8sha.tenancy.models.registry import Models
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.spec import from_options
+    from pytest_k8sha.core.settings import Settings
+    from pytest_k8sha.rules.tenancy.models.registry import Models
 
     settings, registry = Settings.from_environment(), Registry()
     fleet_spec = from_options(cluster, registry, Models()) if cluster else None
@@ -113,7 +113,7 @@ def _python() -> Iterator[Item]:
 
 
 def _programs(settings: Settings) -> Iterator[Item]:
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core.errors import K8shaError
 
     go = _go()
     finder = _finder(settings, lambda _: None)
@@ -157,8 +157,8 @@ def _programs(settings: Settings) -> Iterator[Item]:
 
 
 def _snapshot_tools(finder: Finder) -> Item:
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.providers.local.components import STORE_TOOLS
+    from pytest_k8sha.clusters.providers.local.components import STORE_TOOLS
+    from pytest_k8sha.core.errors import K8shaError
 
     name = "etcd snapshot tools"
     try:
@@ -172,21 +172,21 @@ def _snapshot_tools(finder: Finder) -> Item:
 
 
 def _finder(settings: Settings, progress: Progress) -> Finder:
-    from pytest_k8sha.providers.local.programs import Finder
-    from pytest_k8sha.settings import DEFAULT_KUBERNETES
+    from pytest_k8sha.clusters.providers.local.programs import Finder
+    from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
     return Finder(settings, DEFAULT_KUBERNETES, progress=progress)
 
 
 def _go() -> str:
-    from pytest_k8sha import _process
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core import processes
+    from pytest_k8sha.core.errors import K8shaError
 
     path = shutil.which("go")
     if not path:
         return ""
     try:
-        return f"{_process.run([path, 'version'], timeout=20).stdout.strip()} ({path})"
+        return f"{processes.run([path, 'version'], timeout=20).stdout.strip()} ({path})"
     except K8shaError:
         return ""
 
@@ -215,12 +215,12 @@ def _machine(settings: Settings) -> Iterator[Item]:
 
 
 def _ports() -> Item:
-    from pytest_k8sha import _temporary
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.providers.local import layout, ports
+    from pytest_k8sha.clusters.providers.local import layout, ports
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.errors import K8shaError
 
     needed = 2 * layout.ports_needed(1)
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         try:
             ports.reserve(folder, needed).release()
         except (K8shaError, OSError) as error:
@@ -229,7 +229,7 @@ def _ports() -> Item:
 
 
 def _leftovers(settings: Settings) -> Iterator[Item]:
-    from pytest_k8sha.fleet.recover import pending
+    from pytest_k8sha.clusters.recover import pending
 
     runs = pending(settings)
     killed = [run for run, running in runs.items() if not running]
@@ -243,8 +243,8 @@ def _leftovers(settings: Settings) -> Iterator[Item]:
 
 
 def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core.errors import K8shaError
 
     provisioner = ClusterProvisioner(settings, registry, lambda _: None)
     for name, state in provisioner.kept().items():
@@ -256,12 +256,12 @@ def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
         if alive:
             yield Item("kept clusters", name, GOOD, f"alive, {state.provider}")
         else:
-            yield Item("kept clusters", name, WARNING, "dead", _commands.command("k8sha down {}", name))
+            yield Item("kept clusters", name, WARNING, "dead", commands.command("k8sha down {}", name))
 
 
 def _contexts() -> Iterator[Item]:
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.kube import kubeconfig
+    from pytest_k8sha.clusters.kube import kubeconfig
+    from pytest_k8sha.core.errors import K8shaError
 
     files = ", ".join(map(str, kubeconfig.paths()))
     try:
@@ -275,7 +275,7 @@ def _contexts() -> Iterator[Item]:
 
 def _providers(registry: Registry) -> Iterator[Item]:
     """Inspects the prerequisites of the other providers. The default local clusters need none of them."""
-    from pytest_k8sha.providers.base import SupportsPrerequisites
+    from pytest_k8sha.clusters.providers.base import SupportsPrerequisites
 
     for name in registry.names:
         provider = registry.get(name)
@@ -292,18 +292,18 @@ def _extras() -> Iterator[Item]:
     ):
         installed = find_spec(module) is not None
         description = f"installed: {use}" if installed else f"not installed: {use}"
-        remedy = "" if installed else _commands.command("pip install pytest-{}", extra)
+        remedy = "" if installed else commands.command("pip install pytest-{}", extra)
         yield Item("extras", extra, GOOD, description, remedy)
 
 
 def probe(settings: Settings, registry: Registry, order: Any) -> dict[str, dict[str, Any]]:
     """Returns the capabilities of each cluster. A cluster that does not exist yet is reported, not created."""
-    from pytest_k8sha import _temporary
     from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.errors import K8shaError
 
     facts: dict[str, dict[str, Any]] = {}
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         for name, cluster_order in order.clusters.items():
             try:
                 cluster = opened(settings, registry, name, cluster_order, folder)

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha import _commands
-from pytest_k8sha._text import one_line
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import INTERRUPTED
 from pytest_k8sha.cli.drill_new import new
-from pytest_k8sha.errors import K8shaError, UsageError
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.drill import Drill
@@ -25,9 +25,9 @@ def drill() -> None:
 
 
 def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.drills import files
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import bundled
 
     if not file.exists():
         examples = {path.name.partition(".")[0]: path for path in bundled("fixtures", "drills").glob("*.drill.yaml")}
@@ -101,20 +101,20 @@ def _action(loaded: Drill, location: Location, step: Step) -> str:
 
 def _preflight(loaded: Drill) -> dict[Location, str]:
     """Returns the targets of the experiments on existing clusters. Raises `UsageError` with all preflight failures."""
-    from pytest_k8sha import _temporary
-    from pytest_k8sha.chaos.engines.registry import engine_for
-    from pytest_k8sha.chaos.experiment import Experiment
     from pytest_k8sha.cli.existing_clusters import opened
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.spec import FleetSpec
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.errors import NotEvaluated
+    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.drills.spec import step_id, walk
-    from pytest_k8sha.errors import NotEvaluated
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.fleet.spec import FleetSpec
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.faults.chaos.engines.registry import engine_for
+    from pytest_k8sha.faults.chaos.experiment import Experiment
 
     settings, registry, targets, refusals = Settings.from_environment(), Registry(), {}, []
     provisioner = ClusterProvisioner(settings, registry, console.note)
-    with _temporary.folder() as private:
+    with temporary.folder() as private:
         for name, order in loaded.clusters.items():
             cluster = opened(settings, registry, name, order, private)
             if (
@@ -161,10 +161,10 @@ def run(file: Path, cluster: tuple[str, ...], fleet: Path | None, out: Path, *, 
     of the same names. Exit code: 0 passed, 1 failed or inconclusive, 2 invalid input, 3 environment, 130 interrupted.
     """
     from pytest_k8sha.cli.drill_view import View
+    from pytest_k8sha.core.errors import Inconclusive
+    from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.conclusion import describe
-    from pytest_k8sha.errors import Inconclusive
-    from pytest_k8sha.model import Verdict
 
     loaded = _load(file, cluster, fleet)
     if not Checkpoint.of(loaded.path):  # otherwise a killed run's faults are still in place
@@ -183,7 +183,7 @@ def run(file: Path, cluster: tuple[str, ...], fleet: Path | None, out: Path, *, 
             console.say(f"  {line}")
         for leftover in result.end.leftovers:
             console.say(f"  remains: {leftover}")
-        console.say(f"evidence: {_commands.command('k8sha evidence pack {} --key KEY', folder)}")
+        console.say(f"evidence: {commands.command('k8sha evidence pack {} --key KEY', folder)}")
     code = int(result.verdict is not Verdict.PASSED)
     if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
         code = runner.error.exit_code

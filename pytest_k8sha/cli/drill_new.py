@@ -6,15 +6,15 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha import _commands, _durations
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core import commands, durations
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 SCENARIOS = ("lost-pod", "lost-node", "lost-zone", "lost-etcd-member", "lost-quorum", "namespace-restore", "tabletop")
 
 
 def _rto_or_bia(_: click.Context, __: click.Parameter, value: str) -> str:
-    if not _durations.seconds(value) and not Path(value).is_file():
+    if not durations.seconds(value) and not Path(value).is_file():
         raise click.BadParameter(f"{value!r} is neither a duration with a unit, such as 90s or 5m, nor a file")
     return value
 
@@ -52,9 +52,9 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
     from ruamel.yaml import YAML
     from ruamel.yaml.scalarstring import DoubleQuotedScalarString as Quoted
 
-    from pytest_k8sha import _files
+    from pytest_k8sha.core import files as _files
+    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.drills import files
-    from pytest_k8sha.settings import bundled
 
     file = file or Path("drills", f"{scenario}.drill.yaml")
     if file.exists():
@@ -65,7 +65,7 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
     document["service"] = Quoted(service)
     document["people"] = {"operator": Quoted(operator), "approver": Quoted(approver)}
     objectives = document.get("objectives", {})
-    if _durations.seconds(rto):
+    if durations.seconds(rto):
         objectives["rto"] = rto
     else:
         document.insert(list(document).index("service") + 1, "bia", os.path.relpath(rto, file.parent))
@@ -81,7 +81,7 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
             files.load(file, copy_of_file=draft)
     except OSError as error:
         raise EnvironmentFailure(f"{file} cannot be written: {error.strerror}") from error
-    check, run = (_commands.command("k8sha drill {} {}", verb, file) for verb in ("check", "run"))
+    check, run = (commands.command("k8sha drill {} {}", verb, file) for verb in ("check", "run"))
     console.say(f"wrote {file}\nnext: {check}\nthen: {run}")
     if "clusters" in document:
         console.say(

@@ -19,15 +19,15 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from pytest_k8sha import _clock, _commands
-from pytest_k8sha._text import one_line, printable
 from pytest_k8sha.cli import console
 from pytest_k8sha.cli.chaos_view import sparkline
+from pytest_k8sha.core import clock, commands
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.polling import Poller
-from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.faults.probes.polling import Poller
+from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -83,7 +83,7 @@ class View:
         self._runner = Runner(drill, out, self._log)
         self._console = Console(stderr=True, highlight=False) if sys.stderr.isatty() else None
         self._keyboard: Keyboard | None = None
-        self._clock, self._stack = _clock.Deadline(0), ExitStack()
+        self._clock, self._stack = clock.Deadline(0), ExitStack()
 
     def __enter__(self) -> Runner:
         if self._console:
@@ -116,7 +116,7 @@ class View:
 
     def _manual_step(self, context: Context) -> list[RenderableType]:
         for question in context.checkpoint.questions():
-            prompt = _commands.command("k8sha drill answer TEXT --name NAME --step {}", question.step)
+            prompt = commands.command("k8sha drill answer TEXT --name NAME --step {}", question.step)
             if keyboard := self._keyboard:
                 label = f"{keyboard.answer}\nyour name" if keyboard.answer else "answer"
                 prompt = f"{label}> {keyboard.line}█\n{keyboard.error}".rstrip()
@@ -134,7 +134,7 @@ def _time(seconds: float) -> str:
 
 def _tiles(context: Context) -> list[RenderableType]:
     """Returns tiles for the time since the fault, the remaining RTO, and the current state of the service."""
-    monitor, now = context.monitor, _clock.now()
+    monitor, now = context.monitor, clock.now()
     if not monitor.sources:
         return []
     series = [source.samples() for source in monitor.sources]

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from pytest_k8sha.cli import options
-from pytest_k8sha.errors import EnvironmentFailure, ProgramUnavailable
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable
 
 controls_option = click.option(
     "--controls",
@@ -78,9 +78,9 @@ def pack(
     """
     require_extra()
     from pytest_k8sha.cli import console
-    from pytest_k8sha.evidence.pack import make
-    from pytest_k8sha.evidence.signing import SigningKey
     from pytest_k8sha.reports import controls
+    from pytest_k8sha.reports.evidence.pack import make
+    from pytest_k8sha.reports.evidence.signing import SigningKey
 
     signer, mapping = SigningKey(key), controls.load(controls_file)
     withheld = texts if withhold or texts else None

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.spec import ClusterOrder
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.spec import ClusterOrder
+    from pytest_k8sha.core.settings import Settings
 
 
 def opened(settings: Settings, registry: Registry, name: str, order: ClusterOrder, private: Path) -> Cluster | None:
@@ -18,11 +18,11 @@ def opened(settings: Settings, registry: Registry, name: str, order: ClusterOrde
 
     Raises `K8shaError` if its provider cannot find it.
     """
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.model import Impact, Run
-    from pytest_k8sha.providers.base import Request
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.base import Request
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core.model import Impact, Run
+    from pytest_k8sha.core.safety.journal import Journal
 
     provider = registry.get(order.provider)
     if order.provider == "context":

@@ -96,8 +96,8 @@ def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
 
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     """Returns the bundled checks, those of installed systems, and those in ``paths``."""
-    from pytest_k8sha.checks.catalogue import Catalogue
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.settings import bundled
+    from pytest_k8sha.rules.catalogue import Catalogue
 
     specs = Catalogue.of([bundled("suites")]).checks | Catalogue.of(paths).checks
     return {name: {key: spec.as_dict()[key] for key in ("id", *_FIELDS)} for name, spec in specs.items()}
@@ -119,7 +119,7 @@ def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
 
 def _results(check: str, model: ReportModel) -> Iterator[str]:
     """Yields the verdict of a check on each cluster of the run."""
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.reports.screen import wrap
 
     results = [result for result in (*model.results, *model.absent) if result.name == check]

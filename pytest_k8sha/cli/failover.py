@@ -8,17 +8,16 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.cli import options
 from pytest_k8sha.cli.subcommands import ExtensibleGroup
-from pytest_k8sha.model import Impact
+from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from pytest_k8sha.failover.mechanisms.base import Mechanism
-    from pytest_k8sha.failover.plan import Plan
-    from pytest_k8sha.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism
+    from pytest_k8sha.disaster_recovery.failover.plan import Plan
 
 PLAN = click.argument("plan", type=click.Path(path_type=Path, dir_okay=False))
 CLUSTER = click.option(
@@ -89,8 +88,8 @@ def failback(plan: Path, cluster: str) -> None:
 @contextmanager
 def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan, Mechanism]]:
     from pytest_k8sha.cli.fleet import opened
-    from pytest_k8sha.failover import plan as plans
-    from pytest_k8sha.failover.mechanisms.factory import mechanism
+    from pytest_k8sha.disaster_recovery.failover import plan as plans
+    from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 
     failover_plan = plans.load(plan)
     if cluster:
@@ -105,9 +104,9 @@ def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan
 def _check_ceiling(cluster: str, impact: Impact) -> None:
     """Manual commands have no impact ceiling unless the user gives one. Raises `ImpactRefused` before any command is
     sent."""
-    from pytest_k8sha.errors import ImpactRefused
-    from pytest_k8sha.fleet import spec
-    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.clusters import spec
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.errors import ImpactRefused
 
     for name, order in spec.from_options([cluster], Registry()).clusters.items():
         if order.ceiling and Impact.parse(order.ceiling) < impact:
@@ -120,12 +119,12 @@ def _check_ceiling(cluster: str, impact: Impact) -> None:
 
 def _mechanism_cluster(name: str, cluster: str) -> dict[str, ClusterState]:
     """Returns the cluster that holds the mechanism's object, by name. Empty if the plan names no such cluster."""
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.fleet import spec
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.providers.base import ClusterState
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters import spec
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.settings import Settings
 
     registry = Registry()
     if not cluster:
@@ -152,9 +151,9 @@ def _send_command(
     ``done`` decides from the active member and the first member whether the command took effect. Raises `WaitTimeout`
     if it has not after the plan's ``pause``.
     """
-    from pytest_k8sha._wait import eventually
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.wait import eventually
 
     with _mechanism(plan, cluster, Impact.DISRUPT) as (failover_plan, how):
         if member and member not in failover_plan.members:
@@ -168,6 +167,3 @@ def _send_command(
             describe=lambda active: f"{active} is active",
         )
         console.say(f"{active} is active")
-
-
-keep_earlier_names(__name__)

@@ -55,7 +55,7 @@ def findings(
     `k8sha fix` and `k8sha accept` take its id or its cause. The exit code is 0 whatever the problems.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports import gaps, json_export
     from pytest_k8sha.reports.labels import plural
     from pytest_k8sha.reports.model import severity_rank
@@ -113,7 +113,7 @@ def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
     """Raises `UsageError` for a check that is not in the run, since an empty list would look like a pass."""
     from difflib import get_close_matches
 
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     names = sorted({result.name.upper() for result in (*model.results, *model.absent)})
     for prefix in prefixes:
@@ -131,7 +131,7 @@ def _contains(problem: Problem, search: str) -> bool:
 
 def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     """Yields the problems by cause. Each is one line, so that grep finds it."""
-    from pytest_k8sha._text import one_line
+    from pytest_k8sha.core.text import one_line
     from pytest_k8sha.reports.screen import cut
 
     by_cause: dict[str, list[Problem]] = {}
@@ -149,7 +149,7 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
 
 
 def _gaps(model: ReportModel) -> dict[str, Any]:
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.reports import gaps
 
     without_verdict = (Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED)

@@ -6,11 +6,10 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.cli.repository import workloads
-from pytest_k8sha.kube.normalize import built_in
-from pytest_k8sha.kube.objects import labels_of
-from pytest_k8sha.kube.selectors import covers
+from pytest_k8sha.clusters.kube.normalize import built_in
+from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.clusters.kube.selectors import covers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -134,6 +133,3 @@ def _request(
                 number = port["port"] if len(ports) > 1 else 0
                 return Request(f"service/{service['metadata']['name']}", number, path, namespace)
     return Request(f"{manifest['kind'].lower()}/{meta['name']}", probed, path, namespace)
-
-
-keep_earlier_names(__name__)

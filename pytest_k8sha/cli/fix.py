@@ -51,7 +51,7 @@ def fix(
     are listed with their remedies.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports import fix_plan
     from pytest_k8sha.reports.labels import plural
 
@@ -99,8 +99,8 @@ def _select(references: Sequence[str], model: ReportModel) -> list[Problem]:
 
 def _write(plan: Plan, out: Path) -> list[Path]:
     """Writes the files. Raises `UsageError` for a folder with other files, which could be taken for current fixes."""
-    from pytest_k8sha import _files
-    from pytest_k8sha.errors import EnvironmentFailure, UsageError
+    from pytest_k8sha.core import files
+    from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
     from pytest_k8sha.reports import fix_plan
 
     contents = {out / name: text for name, text in fix_plan.files(plan).items()}
@@ -109,7 +109,7 @@ def _write(plan: Plan, out: Path) -> list[Path]:
             raise UsageError("the folder is not empty", value=str(out), remedy="delete it, or name another with --out")
         for path, text in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
-            _files.write(path, text, mode=0o755 if path.name == fix_plan.SCRIPT else 0o644)
+            files.write(path, text, mode=0o755 if path.name == fix_plan.SCRIPT else 0o644)
     except OSError as error:
         raise EnvironmentFailure(
             f"{out} cannot be written ({error.strerror})", remedy="name another folder with --out"

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.cli import options
 from pytest_k8sha.cli.subcommands import ExtensibleGroup
 
@@ -15,10 +14,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.cluster_comparison.overview import Overview
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.model import Impact
-    from pytest_k8sha.providers.base import ClusterState
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
 
 
 @click.group("fleet", cls=ExtensibleGroup)
@@ -49,8 +48,8 @@ def status(
     its nodes cannot be read.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.cluster_comparison import overview
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core.model import Verdict
+    from pytest_k8sha.disaster_recovery.multicluster import overview
 
     with opened(_states(contexts, kubeconfig, all_contexts=all_contexts)) as clusters:
         result = overview.collect_status(clusters, timeout)
@@ -100,9 +99,9 @@ def drift(
     shown. Exit code 1 when something differs.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.cluster_comparison import drift as drifts
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.workloads.namespaces import is_system
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.disaster_recovery.multicluster import drift as drifts
+    from pytest_k8sha.rules.workloads.namespaces import is_system
 
     compared_kinds = [drifts.kind_of(text) for text in kinds] or drifts.USUAL
     declared = [drifts.Override.parse(text) for text in overrides]
@@ -142,13 +141,13 @@ def drift(
 @contextmanager
 def opened(states: Mapping[str, ClusterState], *, ceiling: Impact | None = None) -> Iterator[dict[str, Cluster]]:
     """Opens the clusters read-only, unless ``ceiling`` allows more."""
-    from pytest_k8sha import _temporary
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.model import Impact, Run
-    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.model import Impact, Run
 
     registry, run, impact_ceiling = Registry(), Run(id="look", owner="look", expires=0), ceiling or Impact.OBSERVE
-    with _temporary.folder() as private:
+    with temporary.folder() as private:
         yield {
             name: Cluster(state, registry.get(state.provider), run=run, private=private, ceiling=impact_ceiling)
             for name, state in states.items()
@@ -157,14 +156,14 @@ def opened(states: Mapping[str, ClusterState], *, ceiling: Impact | None = None)
 
 def show(result: Overview) -> None:
     """Prints the table, the permissions of each context, and the problems."""
-    from pytest_k8sha import _clock
     from pytest_k8sha.cli import console
-    from pytest_k8sha.cluster_comparison import table
-    from pytest_k8sha.cluster_comparison.cluster_status import VERBS
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core import clock
+    from pytest_k8sha.core.model import Verdict
+    from pytest_k8sha.disaster_recovery.multicluster import table
+    from pytest_k8sha.disaster_recovery.multicluster.cluster_status import VERBS
 
     columns = ["cluster", "state", *table.COLUMNS]
-    console.table(columns, [[row[column] for column in columns] for row in table.rows(result, _clock.epoch())])
+    console.table(columns, [[row[column] for column in columns] for row in table.rows(result, clock.epoch())])
     permissions = table.rights(result)
     if permissions:
         console.say(f"permissions of each context (all: {', '.join(VERBS)}):")
@@ -179,12 +178,12 @@ def show(result: Overview) -> None:
 
 def _states(contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool) -> dict[str, ClusterState]:
     """Returns the clusters to read. An unknown context is included, so that it is reported with the others."""
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.kube import kubeconfig
-    from pytest_k8sha.providers.base import ClusterState
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.kube import kubeconfig
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.settings import Settings
 
     if contexts and all_contexts:
         raise UsageError("--context and --all-contexts are mutually exclusive")
@@ -200,6 +199,3 @@ def _states(contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool)
             "there is no cluster to read", remedy="give --context or --all-contexts, or create clusters with `k8sha up`"
         )
     return dict(kept)
-
-
-keep_earlier_names(__name__)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import options
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -60,8 +60,8 @@ def history(
     Reads stores of `k8sha nightly`, and folders with the records of runs and drills (default: k8sha-records and
     k8sha-trials). It contacts no cluster. The exit code is 0 when the page was written, whatever it shows.
     """
-    from pytest_k8sha import _files, _temporary
     from pytest_k8sha.cli import console
+    from pytest_k8sha.core import files, temporary
     from pytest_k8sha.reports.history import json_export, page
     from pytest_k8sha.reports.history.build import build
 
@@ -69,7 +69,7 @@ def history(
         raise UsageError("a value of --team or --namespace is empty", remedy="give a name, or omit the option")
     rules = options.read_exceptions(exceptions)
     locations = records or [name for name in (STORE, TRIALS) if Path(name).exists()] or [STORE]
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         result = build(
             _sources(tuple(locations), folder),
             teams=options.split(team),
@@ -80,7 +80,7 @@ def history(
     path = (out / page.FILE).absolute()
     try:
         out.mkdir(parents=True, exist_ok=True)
-        _files.write(path, page.render(result), mode=0o644)
+        files.write(path, page.render(result), mode=0o644)
     except OSError as error:
         raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})", remedy="name another --out") from error
     if as_json:
@@ -91,9 +91,9 @@ def history(
 
 
 def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
-    from pytest_k8sha.nightly.history import add_store
-    from pytest_k8sha.nightly.store import open_store
     from pytest_k8sha.reports.history.nights import Sources
+    from pytest_k8sha.reports.nightly.history import add_store
+    from pytest_k8sha.reports.nightly.store import open_store
 
     sources = Sources()
     for location in locations:
@@ -107,8 +107,8 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
 
 
 def _show(result: History) -> None:
-    from pytest_k8sha._text import one_line
     from pytest_k8sha.cli import console
+    from pytest_k8sha.core.text import one_line
     from pytest_k8sha.reports.history import text
 
     opening = [f"{text.headline(result)}. {text.period(result)}", *text.warnings(result), text.states(result)]
@@ -161,8 +161,8 @@ def _changes(result: History) -> Iterator[tuple[str, str]]:
 
 
 def _show_faults(table: FaultTable) -> None:
-    from pytest_k8sha._text import one_line
     from pytest_k8sha.cli import console
+    from pytest_k8sha.core.text import one_line
 
     console.say()
     if not table.rows:

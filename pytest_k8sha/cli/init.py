@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha import _commands
 from pytest_k8sha.cli import options
+from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -113,7 +113,7 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
         notes.append(f"the test applies {_joined(applied)}; --apply chooses another: {alternatives}")
     for note in notes:
         console.say(note)
-    change_directory = "" if folder.resolve() == Path.cwd() else f"{_commands.command('cd {}', folder)} && "
+    change_directory = "" if folder.resolve() == Path.cwd() else f"{commands.command('cd {}', folder)} && "
     console.say(f"next: {change_directory}pytest {TESTS}")
 
 
@@ -121,7 +121,7 @@ def _first_test(repository: Repository, applied: Paths | None) -> tuple[str, dic
     """Returns the test module, the images that it needs with their Dockerfile folders, and notes for the user."""
     from pytest_k8sha.cli import first_test
     from pytest_k8sha.cli.repository import workloads
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     if applied is None:
         name = _name(repository.root.resolve().name)
@@ -148,7 +148,7 @@ def _workflow(system: str, requirement: str) -> Mapping[Path, str]:
     """Returns the workflow, and this version of the action or template that it uses."""
     import json
 
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.settings import bundled
 
     text, path, template, folder = SYSTEMS[system]
     used = bundled(*template.split("/"))
@@ -158,7 +158,7 @@ def _workflow(system: str, requirement: str) -> Mapping[Path, str]:
 
 def _write(path: Path, text: str) -> bool:
     """Writes a file unless it exists, and returns whether it did. Raises `EnvironmentFailure`."""
-    from pytest_k8sha.errors import EnvironmentFailure
+    from pytest_k8sha.core.errors import EnvironmentFailure
 
     if path.exists():
         return False

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha import __version__, _temporary
+from pytest_k8sha import __version__
 from pytest_k8sha.cli import options, run
 from pytest_k8sha.cli.rbac import secrets_option
-from pytest_k8sha.errors import FileProblems, UsageError
+from pytest_k8sha.core import temporary
+from pytest_k8sha.core.errors import FileProblems, UsageError
 
 FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 IMAGE = f"localhost/k8sha:{__version__}"
@@ -65,11 +66,11 @@ def install(
     """
     import yaml
 
-    from pytest_k8sha.checks import rights
     from pytest_k8sha.cli import console
-    from pytest_k8sha.nightly.installation import FLEET, TENANTS, Installation
-    from pytest_k8sha.nightly.store import split_bucket
-    from pytest_k8sha.tenancy import mapping
+    from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS, Installation
+    from pytest_k8sha.reports.nightly.store import split_bucket
+    from pytest_k8sha.rules import permissions
+    from pytest_k8sha.rules.tenancy import mapping
 
     _check_schedule(schedule, time_zone)
     _check_names(name, namespace, cluster_name)
@@ -91,7 +92,7 @@ def install(
         name=name,
         namespace=namespace,
         cluster=cluster_name,
-        rules=[rule for _, rule in rights.rules(suites, identities, secrets=secrets)],
+        rules=[rule for _, rule in permissions.rules(suites, identities, secrets=secrets)],
         bucket=bucket or "",
         shards=shards,
         metrics_port=metrics_port or 0,
@@ -107,7 +108,7 @@ def install(
 def _nightly_arguments() -> list[str]:
     """Returns the arguments after ``--``. They are validated now, not in the first nightly run."""
     from pytest_k8sha.cli.nightly import nightly
-    from pytest_k8sha.nightly.team_receivers import split
+    from pytest_k8sha.reports.nightly.team_receivers import split
 
     arguments = run.pytest_arguments()
     parameters = nightly.make_context("k8sha nightly", list(arguments)).params
@@ -123,7 +124,7 @@ def _nightly_arguments() -> list[str]:
 def _check_schedule(schedule: str, time_zone: str) -> None:
     from zoneinfo import available_timezones
 
-    from pytest_k8sha.kube import cron
+    from pytest_k8sha.clusters.kube import cron
 
     try:
         if not schedule.startswith("@") and len(schedule.split()) != 5:
@@ -137,7 +138,7 @@ def _check_schedule(schedule: str, time_zone: str) -> None:
 
 
 def _check_names(name: str, namespace: str, cluster: str) -> None:
-    from pytest_k8sha.fleet.spec import NAME
+    from pytest_k8sha.clusters.spec import NAME
 
     for option, value in {"--name": name, "--namespace": namespace, "--cluster-name": cluster}.items():
         if not NAME.fullmatch(value):
@@ -152,13 +153,13 @@ def _check_names(name: str, namespace: str, cluster: str) -> None:
 
 def _files(paths: list[tuple[str, Path | None]]) -> dict[str, str]:
     """Returns the ConfigMap's data. Validates the fleet and mapping files at the paths that the job will see."""
-    from pytest_k8sha.kube import manifests
-    from pytest_k8sha.nightly.installation import FLEET, TENANTS
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.tenancy import mapping
+    from pytest_k8sha.clusters.kube import manifests
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS
+    from pytest_k8sha.rules.tenancy import mapping
 
     files: dict[str, str] = {}
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         for name, path in ((name, path) for name, path in paths if path):
             if name in files or not re.fullmatch(r"[-._a-zA-Z0-9]+", name):
                 raise UsageError("each file needs a unique name of letters, digits and . _ -", value=str(path))

@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha import _commands
 from pytest_k8sha.cli import options
+from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.fleet.spec import FleetSpec
-    from pytest_k8sha.providers.base import ClusterState, Progress
+    from pytest_k8sha.clusters.providers.base import ClusterState, Progress
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.spec import FleetSpec
 
 
 @click.command("up")
@@ -41,7 +41,7 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     for warning in _ignored_keys(spec, states) if cluster or fleet else ():
         console.note(warning)
     files = [state.kubeconfig for state in states.values() if state.kubeconfig]
-    line = _commands.command("export KUBECONFIG={}", os.pathsep.join(files))
+    line = commands.command("export KUBECONFIG={}", os.pathsep.join(files))
     if as_json:
         console.dump({"clusters": [_plain(state) for state in states.values()], "export": line})
         return
@@ -58,18 +58,18 @@ def _ignored_keys(spec: FleetSpec, states: Mapping[str, ClusterState]) -> Iterat
             yield f"warning: {name}: `k8sha up` ignores {', '.join(keys)}: pass the same options to `k8sha run`"
         if order.apply:
             state = states[name]
-            target = _commands.options(kubeconfig=state.kubeconfig, context=state.context)
-            command = _commands.command("kubectl {} apply {}", target, _commands.options(filename=order.apply))
+            target = commands.options(kubeconfig=state.kubeconfig, context=state.context)
+            command = commands.command("kubectl {} apply {}", target, commands.options(filename=order.apply))
             yield f"to apply the manifests now, and keep them: {command}"
 
 
 def _kept(keeper: ClusterProvisioner, spec: FleetSpec, progress: Progress) -> dict[str, ClusterState]:
     """Creates the clusters. An interruption is reported at once, and deletes the clusters that were being created.
     Startup cannot be cancelled, so the deletion waits for it to finish."""
-    from pytest_k8sha import _signals
+    from pytest_k8sha.core import signals
 
     before = set(keeper.places())
-    with _signals.Interruption() as interruption, ThreadPoolExecutor(max_workers=1) as pool:
+    with signals.Interruption() as interruption, ThreadPoolExecutor(max_workers=1) as pool:
         creation = pool.submit(keeper.keep, spec)
         try:
             return creation.result()
@@ -116,7 +116,7 @@ def status(*, as_json: bool) -> None:
     )
     for row in rows:
         if row["alive"] is False:
-            console.say(f"{row['name']} is dead: {_commands.command('k8sha down {}', row['name'])}")
+            console.say(f"{row['name']} is dead: {commands.command('k8sha down {}', row['name'])}")
 
 
 @click.command("down")
@@ -128,8 +128,8 @@ def status(*, as_json: bool) -> None:
 def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool) -> None:
     """Delete the kept clusters NAMES, or all of them, with their folders."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.fleet.runs import users
+    from pytest_k8sha.clusters.runs import users
+    from pytest_k8sha.core.errors import UsageError
 
     if bool(names) == everything:
         raise UsageError("give the names of clusters, or --all", remedy="`k8sha status` lists them")
@@ -159,9 +159,9 @@ def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool
 def described(keeper: ClusterProvisioner, state: ClusterState) -> dict[str, Any]:
     """Describes one kept cluster. Memory is resident, in MiB; ``age_s`` is in seconds. A dead cluster has no version.
     ``alive`` is None if unknown."""
-    from pytest_k8sha import _clock
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.providers.base import STATE_FILE
+    from pytest_k8sha.clusters.providers.base import STATE_FILE
+    from pytest_k8sha.core import clock
+    from pytest_k8sha.core.errors import K8shaError
 
     alive: bool | None = None
     with suppress(K8shaError):
@@ -174,14 +174,14 @@ def described(keeper: ClusterProvisioner, state: ClusterState) -> dict[str, Any]
         "version": _version(keeper, state) if alive else "",
         "processes": count,
         "memory_mib": memory // 2**20,
-        "age_s": round(_clock.epoch() - created),
+        "age_s": round(clock.epoch() - created),
     }
 
 
 def _provisioner(progress: Progress) -> ClusterProvisioner:
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core.settings import Settings
 
     return ClusterProvisioner(Settings.from_environment(), Registry(), progress)
 
@@ -210,12 +210,12 @@ def _processes(folder: str) -> tuple[int, int]:
 
 
 def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
-    from pytest_k8sha import _temporary
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.model import Impact, Run
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.errors import K8shaError
+    from pytest_k8sha.core.model import Impact, Run
 
-    with _temporary.folder() as private:
+    with temporary.folder() as private:
         run = Run(id="status", owner="status", expires=0)
         cluster = Cluster(state, keeper.registry.get(state.provider), run=run, private=private, ceiling=Impact.OBSERVE)
         try:

@@ -12,7 +12,7 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.cli.app import JSON
 
 if TYPE_CHECKING:
-    from pytest_k8sha.lint_engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
 
 
 def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
@@ -49,10 +49,10 @@ def lint(ctx: click.Context, paths: tuple[Path, ...], *, format_: str, namespace
     """
     import sys
 
-    from pytest_k8sha import _gc, _limits
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.lint import files, fixes, linter, output
+    from pytest_k8sha.core import garbage_collection, limits
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.rules.lint import files, fixes, linter, output
 
     if fix and any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths):
         raise UsageError("a pipe or the standard input cannot be fixed", remedy="pass files, or omit --fix")
@@ -61,9 +61,9 @@ def lint(ctx: click.Context, paths: tuple[Path, ...], *, format_: str, namespace
         stdin = sys.stdin.buffer if Path("-") in paths else b""
         with suppress(MemoryError):  # memory is freed only once the exception is cleared
             return linter.lint(files.read(paths, stdin), namespace=namespace, strict=strict)
-        raise UsageError(f"the input {_limits.OUT_OF_MEMORY}")
+        raise UsageError(f"the input {limits.OUT_OF_MEMORY}")
 
-    with _gc.paused():
+    with garbage_collection.paused():
         result = run_linter()
         fixed: list[LintFinding] = []
         while fix and (written := fixes.write(result.findings)):  # a fixed object may have further findings

@@ -13,9 +13,9 @@ from pytest_k8sha.cli import options
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.backup.manifests.backup import Backup
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.model import Impact
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup
 
 
 @click.group("backup")
@@ -34,9 +34,9 @@ def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
     CLUSTER is the name of a cluster that `k8sha up` keeps, or context:NAME. Objects that every cluster generates are
     omitted; metadata.json has the counts. Only you can read the folder, because it holds every Secret.
     """
-    from pytest_k8sha.backup.manifests import backup as backups
     from pytest_k8sha.cli import console
-    from pytest_k8sha.model import Impact
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 
     with _opened(cluster, Impact.OBSERVE) as opened, console.working(f"reading {cluster}"):
         written = backups.make(opened, out)
@@ -65,12 +65,12 @@ def restore_manifests(ctx: click.Context, path: Path, *, into: str, overwrite: b
 
     Exit code 1 when an object is missing, different or unknown afterwards.
     """
-    from pytest_k8sha.backup.manifests import backup as backups
-    from pytest_k8sha.backup.manifests import completeness
-    from pytest_k8sha.backup.manifests.restore import restore as apply
     from pytest_k8sha.cli import console
-    from pytest_k8sha.model import Impact
-    from pytest_k8sha.safety.redact import Redactor
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.core.safety.redact import Redactor
+    from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
+    from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+    from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as apply
 
     backup = backups.read(path)
     with _opened(into, Impact.DISRUPT) as cluster, console.working(f"restoring into {into}") as progress:
@@ -99,7 +99,7 @@ def restore_manifests(ctx: click.Context, path: Path, *, into: str, overwrite: b
 def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
     """Adds the namespaces that the backup's objects need and that neither it nor the cluster has.
     ``kubectl get -n shop`` exports the objects in a namespace, but not the namespace itself."""
-    from pytest_k8sha.backup.manifests.backup import Key
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
     added = []
     for name in sorted({key.namespace for key in backup.objects} - {""}):
@@ -114,17 +114,17 @@ def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
 @contextmanager
 def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
     """Opens a kept cluster, or a context read-only. Raises `UsageError` for any other name."""
-    from pytest_k8sha import _clock, _temporary
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.model import Impact, Run, nonce
-    from pytest_k8sha.providers.base import ClusterState
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core import clock, temporary
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.model import Impact, Run, nonce
+    from pytest_k8sha.core.settings import Settings
 
     registry = Registry()
-    with _temporary.folder() as private:
+    with temporary.folder() as private:
         kind, _, context = name.partition(":")
         if kind == "context" and context:
             if ceiling > Impact.OBSERVE:
@@ -137,5 +137,5 @@ def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
                 remedy = "create one with `k8sha up --cluster NAME=local`"
                 raise UsageError("no kept cluster has this name", value=name, allowed=[*kept, *contexts], remedy=remedy)
             state = kept[name]
-        run = Run(nonce("command"), "k8sha-command", int(_clock.epoch()) + 3600)
+        run = Run(nonce("command"), "k8sha-command", int(clock.epoch()) + 3600)
         yield Cluster(state, registry.get(state.provider), run=run, private=private, ceiling=ceiling)

@@ -13,15 +13,15 @@ import click
 
 from pytest_k8sha.cli import check_selection, options, run
 from pytest_k8sha.cli.pytest_process import quiet_pytest
-from pytest_k8sha.errors import EnvironmentFailure, ProgramFailed, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.nightly.night import Night, Observer
-    from pytest_k8sha.nightly.outcome import Outcome
-    from pytest_k8sha.nightly.team_receivers import TeamReceivers
-    from pytest_k8sha.notifications.receivers import Receiver
+    from pytest_k8sha.core.notifications.receivers import Receiver
+    from pytest_k8sha.reports.nightly.night import Night, Observer
+    from pytest_k8sha.reports.nightly.outcome import Outcome
+    from pytest_k8sha.reports.nightly.team_receivers import TeamReceivers
 
 SECONDS, COUNT = options.Seconds(), click.IntRange(min=1)
 
@@ -103,13 +103,13 @@ def nightly(
     Exit code: 0 nothing new, 1 a new finding, or a check or cluster without a result (see --fail-on), 2 usage, 3 the
     records, the reports, a notification or the metrics could not be delivered.
     """
-    from pytest_k8sha import _clock, _http, _temporary
     from pytest_k8sha.cli import console, damaged_records
-    from pytest_k8sha.nightly import history, metrics, team_receivers
-    from pytest_k8sha.nightly.failures import Failures
-    from pytest_k8sha.nightly.outcome import Outcome
-    from pytest_k8sha.notifications.receivers import resolve
+    from pytest_k8sha.core import clock, http_request, temporary
+    from pytest_k8sha.core.notifications.receivers import resolve
     from pytest_k8sha.reports.model import Selection
+    from pytest_k8sha.reports.nightly import history, metrics, team_receivers
+    from pytest_k8sha.reports.nightly.failures import Failures
+    from pytest_k8sha.reports.nightly.outcome import Outcome
 
     receivers = resolve(notify)
     failures = Failures(receivers, console.note)
@@ -121,7 +121,7 @@ def nightly(
             failures.receivers = ()  # the last shard reports it
         of_teams = team_receivers.read(notify_team)
         if push:
-            _http.checked(push)
+            http_request.checked(push)
         if listen and not (re.fullmatch(r"[^:]*:\d+", listen) and int(listen.rpartition(":")[2]) < 65536):
             raise UsageError("--listen takes [HOST]:PORT", value=listen, remedy="e.g. :9464")
         plugin_options = [
@@ -132,7 +132,7 @@ def nightly(
         checks = check_selection.select(selection, skip=options.split(skip))
         names, observer = _observer(cluster, fleet, checks, timeout, plugin_options)
         accepted = options.read_exceptions(exceptions)
-        tonight = _night(records, night or f"{_clock.wall():%Y%m%d-%H%M%S}", names, shards)
+        tonight = _night(records, night or f"{clock.wall():%Y%m%d-%H%M%S}", names, shards)
         if reporting:
             with failures.collected():
                 _prepare(out)
@@ -148,7 +148,7 @@ def nightly(
             with failures.collected():
                 paths = tonight.records(out, dead)
         if failures.errors:  # the receivers still get the findings, and the store still gets the reports
-            folder = stack.enter_context(_temporary.folder())
+            folder = stack.enter_context(temporary.folder())
             paths = tonight.records(folder, dead)
         outcome = Outcome.of(tonight, paths, accepted, Selection.of(team, namespace))
         outcome.level, outcome.errors = fail_on, failures.errors
@@ -156,7 +156,7 @@ def nightly(
         with failures.collected():
             _write_reports(outcome, folder, team_pages=team_pages)
         if failures.errors and folder == out:
-            with failures.collected(), _temporary.folder() as folder:
+            with failures.collected(), temporary.folder() as folder:
                 _write_reports(outcome, folder, team_pages=team_pages)
         with failures.collected():
             _show(outcome, out)
@@ -180,7 +180,7 @@ def nightly(
             stack.close()  # SIGTERM is no failure from here on
             if port:
                 console.note(f"serving /metrics on port {port} for {linger:g} s")
-                _clock.pause(linger)
+                clock.pause(linger)
     sys.exit(int(outcome.fails(fail_on)) if delivered and not failures.errors else EnvironmentFailure.exit_code)
 
 
@@ -192,10 +192,10 @@ def _observer(
     plugin_options: Sequence[str],
 ) -> tuple[list[str], Observer]:
     """Returns the cluster names, and the function that runs pytest on one cluster."""
-    from pytest_k8sha import _process, _temporary
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
-    from pytest_k8sha.tenancy.models.registry import Models
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core import processes, temporary
+    from pytest_k8sha.core.settings import Settings
+    from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if not clusters and fleet is None:
         raise UsageError("no cluster is specified", remedy="--cluster prod=context:NAME, or --fleet FILE")
@@ -215,14 +215,14 @@ def _observer(
         argv += [*target, *pytest_args, "--k8sha-impact=observe", f"--k8sha-record={record}"]
         argv += [f"--k8sha-compare={earlier}"] if earlier else []
         try:
-            process = _process.run(argv, env=environment, timeout=timeout, check=False, die_with_parent=True)
+            process = processes.run(argv, env=environment, timeout=timeout, check=False, die_with_parent=True)
         except ProgramFailed as error:
             raise ProgramFailed(f"its checks did not end within {timeout:g} s", remedy="raise --timeout") from error
         if process.code < 0:
             raise ProgramFailed(f"pytest was killed by signal {-process.code}")
         if not _is_complete(record):
             for folder, variable in ((record.parent, "TMPDIR"), (Settings.from_environment().state, "K8SHA_STATE")):
-                if _temporary.is_full(folder):
+                if temporary.is_full(folder):
                     remedy = f"free space there, or set {variable} to another folder"
                     raise ProgramFailed(f"{folder} cannot be written (No space left on device)", remedy=remedy)
             output = (process.stderr or process.stdout).strip()
@@ -232,7 +232,7 @@ def _observer(
 
 
 def _is_complete(record: Path) -> bool:
-    from pytest_k8sha.safety.hash_chain import Reader
+    from pytest_k8sha.core.safety.hash_chain import Reader
 
     return record.exists() and any(
         line["kind"] == "run.end" and not line["data"].get("interrupted") for line in Reader(record).lines
@@ -253,9 +253,9 @@ def _shard(text: str | None, night: str | None) -> tuple[int, int]:
 
 
 def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
-    from pytest_k8sha.nightly.baseline import NIGHT, Baseline
-    from pytest_k8sha.nightly.night import Night
-    from pytest_k8sha.nightly.store import open_store
+    from pytest_k8sha.reports.nightly.baseline import NIGHT, Baseline
+    from pytest_k8sha.reports.nightly.night import Night
+    from pytest_k8sha.reports.nightly.store import open_store
 
     if not re.fullmatch(NIGHT, name):
         raise UsageError(
@@ -292,8 +292,8 @@ def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:
 
 def _show(outcome: Outcome, out: Path) -> None:
     from pytest_k8sha.cli import console
-    from pytest_k8sha.nightly import message
     from pytest_k8sha.reports import summary
+    from pytest_k8sha.reports.nightly import message
 
     accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
     overview = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted]
@@ -305,8 +305,8 @@ def _show(outcome: Outcome, out: Path) -> None:
 def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
     """Sends the notifications, and returns whether all were delivered."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.nightly import message
-    from pytest_k8sha.notifications.delivery import send
+    from pytest_k8sha.core.notifications.delivery import send
+    from pytest_k8sha.reports.nightly import message
 
     if not outcome.noteworthy:
         return True
@@ -319,7 +319,7 @@ def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
 def _notify_teams(outcome: Outcome, teams: Mapping[str, TeamReceivers], link: str) -> list[str]:
     """Notifies each team, and returns those with a receiver that failed."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.nightly.team_receivers import notify
+    from pytest_k8sha.reports.nightly.team_receivers import notify
 
     unnotified = []
     for team, entry in teams.items():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 
 @click.command("notify")
@@ -18,8 +18,8 @@ def notify(ctx: click.Context, references: tuple[str, ...]) -> None:
     A RECEIVER is a URL, env:NAME or file:PATH (default: those of K8SHA_NOTIFY). Exit code 3 when a receiver did not
     accept the message.
     """
-    from pytest_k8sha.notifications.delivery import Notification, send
-    from pytest_k8sha.notifications.receivers import VARIABLE, resolve
+    from pytest_k8sha.core.notifications.delivery import Notification, send
+    from pytest_k8sha.core.notifications.receivers import VARIABLE, resolve
 
     receivers = resolve(references)
     if not receivers:

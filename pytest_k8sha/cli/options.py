@@ -12,8 +12,8 @@ from pytest_k8sha.cli.app import DEBUG, JSON
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from pytest_k8sha.fleet.spec import FleetSpec
-    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.spec import FleetSpec
     from pytest_k8sha.reports.exceptions import Rule
 
 OUT = Path("k8sha-out")
@@ -175,7 +175,7 @@ def teams(function: F) -> F:
 
 
 def _label_keys(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
-    from pytest_k8sha.model import LABEL_KEY
+    from pytest_k8sha.core.model import LABEL_KEY
 
     keys = _names(ctx, param, values)
     for key in keys:
@@ -219,8 +219,8 @@ def split(values: Iterable[str]) -> list[str]:
 
 def suites(values: Iterable[str]) -> list[str]:
     """Returns the bundled suites that ``--suite`` names, or all of them. Raises `UsageError`."""
-    from pytest_k8sha.checks.catalogue import SUITES
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.rules.catalogue import SUITES
 
     names = split(values)
     for name in names:
@@ -239,16 +239,16 @@ def read_exceptions(path: Path | None) -> tuple[Path, list[Rule]] | None:
 
 def demo_fleet() -> Path:
     """Returns the default fleet file: ``east`` is configured correctly, ``west`` has isolation flaws."""
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.settings import bundled
 
     return bundled("fixtures", "fleets", "demo.yaml")
 
 
 def read_fleet(cluster: tuple[str, ...], fleet: Path | None, registry: Registry) -> FleetSpec:
     """Returns the fleet that the options describe, or the demo fleet. Raises `UsageError` and `FileProblems`."""
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.fleet import spec
-    from pytest_k8sha.tenancy.models.registry import Models
+    from pytest_k8sha.clusters import spec
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if cluster and fleet:
         raise UsageError("--cluster and --fleet are mutually exclusive")

@@ -58,8 +58,8 @@ def default_workers(clusters: int) -> str | None:
 
 def check_state() -> None:
     """Raises `EnvironmentFailure` if the state folder is not writable."""
-    from pytest_k8sha.errors import EnvironmentFailure
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.core.errors import EnvironmentFailure
+    from pytest_k8sha.core.settings import Settings
 
     runs = Settings.from_environment().runs
     try:
@@ -76,7 +76,7 @@ def check_state() -> None:
 def check_workers(workers: str) -> None:
     from importlib.util import find_spec
 
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     if workers != "auto" and not workers.isdigit():
         raise UsageError("-n takes a number or auto", value=workers)
@@ -92,8 +92,8 @@ def quiet_pytest(folder: Path, chosen: Selection) -> tuple[list[str], dict[str, 
 def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
     """Creates the output folder with pytest's configuration. Returns it and the new path of an earlier record. Raises
     `EnvironmentFailure`."""
-    from pytest_k8sha.errors import EnvironmentFailure
-    from pytest_k8sha.safety.hash_chain import refuse_busy
+    from pytest_k8sha.core.errors import EnvironmentFailure
+    from pytest_k8sha.core.safety.hash_chain import refuse_busy
 
     folder = Path(os.path.abspath(out))  # noqa: PTH100 - without "..", which pytest keeps in the names of its own files
     refuse_busy(folder / RECORD)
@@ -110,13 +110,13 @@ def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
 
 def _archive(record: Path) -> Path | None:
     """Archives an earlier record under its date, because it is evidence. Deletes the earlier report."""
-    from pytest_k8sha import _clock
+    from pytest_k8sha.core import clock
 
     moved = None
     if record.exists():
         earlier = record.parent / "earlier"
         earlier.mkdir(exist_ok=True)
-        moved = record.rename(earlier / f"{record.stem}-{_clock.wall():%Y%m%d-%H%M%S-%f}{record.suffix}")
+        moved = record.rename(earlier / f"{record.stem}-{clock.wall():%Y%m%d-%H%M%S-%f}{record.suffix}")
     (record.parent / "index.html").unlink(missing_ok=True)
     return moved
 
@@ -124,7 +124,7 @@ def _archive(record: Path) -> Path | None:
 def command_line(folder: Path, chosen: Selection) -> list[str]:
     from importlib.metadata import entry_points
 
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.settings import bundled
 
     installed = any(point.value == "pytest_k8sha.plugin" for point in entry_points(group="pytest11"))
     # The user's own tests use the configuration that pytest finds for them.

@@ -56,11 +56,11 @@ def rbac(
     No cluster is contacted. `k8sha rbac | kubectl apply -f -` creates the role. Its rules cover the checks of the
     chosen suites, and name no subresource.
     """
-    from pytest_k8sha.checks import rights
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.model import Impact
-    from pytest_k8sha.tenancy import mapping
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.rules import permissions
+    from pytest_k8sha.rules.tenancy import mapping
 
     if Impact.parse(impact) > Impact.OBSERVE:
         raise UsageError(
@@ -76,8 +76,8 @@ def rbac(
                 "an API group of custom resources must be a domain name", value=group, remedy="e.g. cache.example.com"
             )
     identities = mapping.impersonated(mapping.read(tenants)) if tenants else None
-    labelled_rules = list(rights.rules(chosen, identities, groups, secrets=secrets))
+    labelled_rules = list(permissions.rules(chosen, identities, groups, secrets=secrets))
     if as_json:
-        console.dump(rights.cluster_role(name, labelled_rules))
+        console.dump(permissions.cluster_role(name, labelled_rules))
     else:
-        console.say(rights.as_yaml(name, labelled_rules).rstrip())
+        console.say(permissions.as_yaml(name, labelled_rules).rstrip())

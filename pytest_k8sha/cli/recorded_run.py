@@ -38,11 +38,11 @@ def read(
     Raises `UsageError` if there is no such record.
     """
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load
     from pytest_k8sha.reports.exceptions import apply
     from pytest_k8sha.reports.teams import select
-    from pytest_k8sha.safety.hash_chain import files
 
     if not records and not DEFAULT.exists():
         raise UsageError(f"there is no run in {DEFAULT}", remedy="run `k8sha run` first, or name a run with --record")
@@ -67,7 +67,7 @@ def arguments(
 
 def check_clusters(names: Iterable[str], model: ReportModel) -> None:
     """Raises `UsageError` for a name that no cluster of the run has."""
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     clusters = [cluster.name for cluster in model.clusters if cluster.name]
     for name in names:

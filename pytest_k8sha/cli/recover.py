@@ -9,8 +9,8 @@ import click
 from pytest_k8sha.cli import options
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.recover import Recovered
-    from pytest_k8sha.providers.base import Progress
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.recover import Recovered
 
 
 @click.command("recover")
@@ -23,19 +23,19 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
     A killed drill is rolled back, and its record says so. Active runs are not touched.
     The exit code is 3 when something could not be removed.
     """
-    from pytest_k8sha import _temporary
     from pytest_k8sha.cli import console
-    from pytest_k8sha.fleet.recover import Recovered
-    from pytest_k8sha.fleet.recover import recover as clean_up
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.recover import Recovered
+    from pytest_k8sha.clusters.recover import recover as clean_up
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.suites.undo_handlers import WAYS
 
     with console.working("looking for runs that were killed") as progress:
         runs = _drills(progress, dry_run=dry_run)
         runs += clean_up(Settings.from_environment(), Registry(), progress, dry_run=dry_run, ways=WAYS)
         files = Recovered("temporary files")
-        files.removed, files.remains = _temporary.remove_abandoned(Settings.from_environment().state, dry_run=dry_run)
+        files.removed, files.remains = temporary.remove_abandoned(Settings.from_environment().state, dry_run=dry_run)
     remains = sum(len(run.remains) for run in (*runs, files))
     if as_json:
         document = {"runs": [run.as_dict() for run in runs], "dry_run": dry_run, "remains": remains}
@@ -59,8 +59,8 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
 
 
 def _drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:
+    from pytest_k8sha.clusters.recover import Recovered
     from pytest_k8sha.drills.checkpoint import Checkpoint
-    from pytest_k8sha.fleet.recover import Recovered
 
     killed = [checkpoint for checkpoint in Checkpoint.all() if not checkpoint.owner.alive]
     if dry_run or not killed:

@@ -9,10 +9,10 @@ import click
 
 from pytest_k8sha.cli import options, recorded_run
 from pytest_k8sha.cli.evidence import controls_option
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.continuity.drill_record import DrillResult
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
 
 
 @click.command("report")
@@ -55,11 +55,11 @@ def report(
     code is 0 when the report was written, whatever the verdicts. The record of a drill produces the drill's report.
     """
     from pytest_k8sha.cli import console, damaged_records
+    from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import as_json as data
     from pytest_k8sha.reports import drill, exports, html, load, make, pdf, screen, teams, terminal
     from pytest_k8sha.reports.compare import compare
     from pytest_k8sha.reports.exceptions import apply
-    from pytest_k8sha.safety.hash_chain import files
 
     current_files = list(dict.fromkeys(file for path in records for file in files(path)))
     earlier_files = list(dict.fromkeys(file for path in earlier for file in files(path)))

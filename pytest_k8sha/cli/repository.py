@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _limits
-from pytest_k8sha.cluster_verbs import images
-from pytest_k8sha.cluster_verbs.sources import CHART, KUSTOMIZATIONS, read
-from pytest_k8sha.errors import FileProblem, FileProblems, UsageError
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.normalize import built_in
-from pytest_k8sha.kube.objects import group_of
-from pytest_k8sha.model import ObjectRef
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.normalize import built_in
+from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.clusters.verbs import images
+from pytest_k8sha.clusters.verbs.sources import CHART, KUSTOMIZATIONS, read
+from pytest_k8sha.core import limits
+from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
@@ -142,7 +142,7 @@ def _plain(root: Path, files: list[Path]) -> list[Paths]:
 def _manifests(file: Path) -> list[Manifest]:
     """Returns the objects of a file, or none if it holds anything else, such as another tool's configuration."""
     try:
-        objects = manifests.load([file]) if b"apiVersion" in _limits.read_bytes(file) else []
+        objects = manifests.load([file]) if b"apiVersion" in limits.read_bytes(file) else []
     except (FileProblems, OSError):
         return []
     native = {"", "apps", "batch", "autoscaling", "policy", "extensions"}

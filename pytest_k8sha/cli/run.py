@@ -7,7 +7,6 @@ from typing import Any
 
 import click
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.cli import options
 from pytest_k8sha.cli.check_selection import select
 from pytest_k8sha.cli.run_request import RunRequest
@@ -77,6 +76,3 @@ def run(
 def pytest_arguments() -> list[str]:
     """Returns the arguments after ``--`` of a `WithRest` command."""
     return list(click.get_current_context().meta[_PYTEST_ARGS])
-
-
-keep_earlier_names(__name__)

@@ -6,8 +6,6 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
@@ -112,7 +110,7 @@ class Outcome:
 def last_whole(aside: Path | None) -> list[Path]:
     """Returns the newest complete earlier record in the folder. Compared with a truncated one, most findings would look
     new. ``aside`` is the newest record of all."""
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports import load
 
     for path in sorted(aside.parent.glob("record*.jsonl"), reverse=True)[:MAX_EARLIER_RECORDS] if aside else []:
@@ -123,6 +121,3 @@ def last_whole(aside: Path | None) -> list[Path]:
         if model.verified and model.totals.judged and not (model.crashed or model.interrupted or model.missing):
             return [path]
     return []
-
-
-keep_earlier_names(__name__)

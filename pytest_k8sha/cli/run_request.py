@@ -52,11 +52,11 @@ class RunRequest:
 
     def execute(self, selection: Selection, pytest_args: Sequence[str] = ()) -> tuple[int, Outcome | None]:
         """Returns the exit code, and the outcome if the run wrote a record."""
-        from pytest_k8sha import _process, _temporary
         from pytest_k8sha.cli import console
-        from pytest_k8sha.providers.registry import Registry
+        from pytest_k8sha.clusters.providers.registry import Registry
+        from pytest_k8sha.core import processes, temporary
+        from pytest_k8sha.core.safety.hash_chain import files
         from pytest_k8sha.reports import load
-        from pytest_k8sha.safety.hash_chain import files
 
         workers = self.workers
         if workers is not None:
@@ -91,9 +91,9 @@ class RunRequest:
             *pytest_args,
         ]
         record = folder / RECORD
-        with _temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
+        with temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
             env = environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
-            code, interrupted = _process.interactive(argv, env=env, stdout_to_stderr=self.as_json)
+            code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json)
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
         model = load([record]) if record.exists() and code != 4 else None
         outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None

@@ -32,21 +32,21 @@ KINDS = {
 }
 
 _MODELS = {
-    "tenant": "pytest_k8sha.tenancy.template:TenantFile",
-    "tenants": "pytest_k8sha.tenancy.mapping:MappingFile",
-    "prices": "pytest_k8sha.tenancy.prices:Prices",
+    "tenant": "pytest_k8sha.rules.tenancy.template:TenantFile",
+    "tenants": "pytest_k8sha.rules.tenancy.mapping:MappingFile",
+    "prices": "pytest_k8sha.rules.tenancy.prices:Prices",
     "exceptions": "pytest_k8sha.reports.exceptions:ExceptionsFile",
     "controls": "pytest_k8sha.reports.controls:ControlMapping",
-    "mutant": "pytest_k8sha.checks.mutants:Mutant",
-    "experiment": "pytest_k8sha.chaos.spec:ExperimentSpec",
-    "restore": "pytest_k8sha.backup.plan:Plan",
-    "federation": "pytest_k8sha.cluster_comparison.federation:Plan",
-    "failover": "pytest_k8sha.failover.plan:Plan",
-    "monitoring": "pytest_k8sha.monitoring.plan:MonitoringPlan",
-    "bia": "pytest_k8sha.continuity.bia:Bia",
-    "schedule": "pytest_k8sha.continuity.schedule:Schedule",
-    "improvements": "pytest_k8sha.continuity.improvements:Tracking",
-    "incidents": "pytest_k8sha.continuity.incidents:Log",
+    "mutant": "pytest_k8sha.rules.mutants:Mutant",
+    "experiment": "pytest_k8sha.faults.chaos.spec:ExperimentSpec",
+    "restore": "pytest_k8sha.disaster_recovery.backup.plan:Plan",
+    "federation": "pytest_k8sha.disaster_recovery.multicluster.federation:Plan",
+    "failover": "pytest_k8sha.disaster_recovery.failover.plan:Plan",
+    "monitoring": "pytest_k8sha.disaster_recovery.monitoring.plan:MonitoringPlan",
+    "bia": "pytest_k8sha.disaster_recovery.continuity.bia:Bia",
+    "schedule": "pytest_k8sha.disaster_recovery.continuity.schedule:Schedule",
+    "improvements": "pytest_k8sha.disaster_recovery.continuity.improvements:Tracking",
+    "incidents": "pytest_k8sha.disaster_recovery.continuity.incidents:Log",
 }
 """The model of each file type whose schema needs no changes. Only the requested one is imported."""
 
@@ -73,8 +73,8 @@ def of(kind: str) -> dict[str, Any]:
 
 def _fleet() -> dict[str, Any]:
     """Returns the fleet schema, in which each provider allows only its own keys."""
-    from pytest_k8sha.fleet.spec import FleetSpec
-    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.spec import FleetSpec
 
     schema = FleetSpec.model_json_schema()
     order = schema["$defs"]["ClusterOrder"]
@@ -97,7 +97,7 @@ def _fleet() -> dict[str, Any]:
 
 def _models(definitions: dict[str, Any]) -> None:
     """Restricts a tenant's keys to those of its tenancy model."""
-    from pytest_k8sha.tenancy.models.registry import Models
+    from pytest_k8sha.rules.tenancy.models.registry import Models
 
     models, order = Models(), definitions["TenantOrder"]
     order["allOf"] = []
@@ -121,7 +121,7 @@ def _drill() -> dict[str, Any]:
 
 
 def _provider(name: str) -> dict[str, Any]:
-    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.clusters.providers.registry import Registry
 
     # Both spellings are read: node-grace and node_grace.
     model = Registry().get(name).options

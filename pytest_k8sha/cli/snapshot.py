@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from pytest_k8sha.cli import options
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 
 @click.command("snapshot")
@@ -21,20 +21,20 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
     Use the file with `k8sha whatif --snapshot FILE` or `--cluster NAME=twin,snapshot=FILE`. Only you can read it: it
     contains names, labels, images, addresses and permissions.
     """
-    from pytest_k8sha import _temporary
     from pytest_k8sha.cli import console
     from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.fleet.spec import from_options
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.providers.twin import gaps, reader, snapshot_file
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.providers.twin import gaps, reader, snapshot_file
+    from pytest_k8sha.clusters.spec import from_options
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.settings import Settings
 
     if len(cluster) > 1:
         raise UsageError("a snapshot holds one cluster", remedy="run the command once for each cluster")
     registry = Registry()
     ((name, order),) = from_options(cluster, registry).clusters.items()
     _check_destination(file)
-    with _temporary.folder() as private, console.working(f"reading {name}"):
+    with temporary.folder() as private, console.working(f"reading {name}"):
         source = opened(Settings.from_environment(), registry, name, order, private)
         if source is None:
             raise UsageError("no kept cluster has this name", value=name, remedy=f"use {name}=context:CONTEXT")
@@ -51,7 +51,7 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
 
 
 def _check_destination(file: Path) -> None:
-    from pytest_k8sha.providers.twin import snapshot_file
+    from pytest_k8sha.clusters.providers.twin import snapshot_file
 
     if not (file.parent.is_dir() and os.access(file.parent, os.W_OK)):
         raise UsageError("the folder does not exist or is not writable", value=str(file.parent))

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import click
 
-from pytest_k8sha._registry import ExtensionPoint
+from pytest_k8sha.core.registry import ExtensionPoint
 
 
 @dataclass(frozen=True)

@@ -32,7 +32,7 @@ def summary(junit: Path) -> None:
 def _overview(folder: Path) -> list[str]:
     """Returns the terminal result of the run in a folder, or nothing if it has no results that can be read."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core.errors import K8shaError
     from pytest_k8sha.reports import load
     from pytest_k8sha.reports.exceptions import apply
     from pytest_k8sha.reports.terminal import ROWS, Overview, arguments_for

@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha import _commands
 from pytest_k8sha.cli import options
 from pytest_k8sha.cli.tenants_find import find
+from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.spec import FleetSpec
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.tenancy.tenant import Tenant
-    from pytest_k8sha.tenancy.usage import Thresholds
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.spec import FleetSpec
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.usage import Thresholds
 
 
 @click.group("tenants")
@@ -64,11 +64,11 @@ def usage(
     """
     from fractions import Fraction
 
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.tenancy import prices as price_files
-    from pytest_k8sha.tenancy.models.registry import Models
-    from pytest_k8sha.tenancy.usage import Thresholds
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.rules.tenancy import prices as price_files
+    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.rules.tenancy.usage import Thresholds
 
     if as_csv and as_json:
         raise UsageError("--csv and --json are mutually exclusive")
@@ -95,7 +95,7 @@ def collect(
 ) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
     """Returns the quota rows and the cost rows, each with its cluster. Raises `UsageError` if there is no tenant or no
     cluster, and passes on request errors."""
-    from pytest_k8sha.tenancy import usage as using
+    from pytest_k8sha.rules.tenancy import usage as using
 
     rows: list[dict[str, Any]] = []
     costs: list[dict[str, Any]] = []
@@ -109,19 +109,19 @@ def collect(
 def _described(spec: FleetSpec, registry: Registry, models: Any) -> Iterator[tuple[str, Cluster, list[Tenant]]]:
     """Yields each cluster of the fleet with its tenants. Raises `UsageError` if a cluster is missing or has no
     tenant."""
-    from pytest_k8sha import _temporary
     from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.settings import Settings
 
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         for name, order in spec.clusters.items():
             if not order.tenants:
                 raise UsageError("no tenant is declared for this cluster", value=name, remedy="use a fleet file")
             opened_cluster = opened(Settings.from_environment(), registry, name, order, folder)
             if opened_cluster is None:
                 raise UsageError(
-                    "this cluster does not exist", value=name, remedy=_commands.command("k8sha up --cluster {}=…", name)
+                    "this cluster does not exist", value=name, remedy=commands.command("k8sha up --cluster {}=…", name)
                 )
             tenants = [models.describe(opened_cluster, tenant) for tenant in models.prepare(order.tenants)]
             yield name, opened_cluster, tenants
@@ -143,10 +143,10 @@ def reach(
     evaluated, else 0.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.tenancy.models.registry import Models
-    from pytest_k8sha.tenancy.network import tenant_connections
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.rules.tenancy.network import tenant_connections
 
     registry = Registry()
     spec = options.read_fleet(cluster, fleet, registry)
@@ -178,7 +178,7 @@ def written(rows: Sequence[dict[str, Any]]) -> str:
     import csv
     import io
 
-    from pytest_k8sha._text import csv_cell
+    from pytest_k8sha.core.text import csv_cell
 
     text = io.StringIO()
     if rows:

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha import _commands
 from pytest_k8sha.cli import options
+from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.tenancy.proposal import Missed, Proposal
+    from pytest_k8sha.rules.tenancy.proposal import Missed, Proposal
 
 
 @click.command("find")
@@ -34,9 +34,9 @@ def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path
     `--mapping`, the exit code is 1 when the file omits a namespace or lists one that does not exist, else 0.
     """
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import EnvironmentFailure
-    from pytest_k8sha.tenancy import mapping as mapping_files
-    from pytest_k8sha.tenancy import proposal as proposals
+    from pytest_k8sha.core.errors import EnvironmentFailure
+    from pytest_k8sha.rules.tenancy import mapping as mapping_files
+    from pytest_k8sha.rules.tenancy import proposal as proposals
 
     file = mapping_files.read_file(mapping) if mapping else None
     name, proposal = _read(cluster, fleet, label)
@@ -62,12 +62,12 @@ def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path
 
 def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[str, Proposal]:
     """Returns the name of the selected cluster, and the proposed mapping for it."""
-    from pytest_k8sha import _temporary
     from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
-    from pytest_k8sha.tenancy import proposal as proposals
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core import temporary
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.settings import Settings
+    from pytest_k8sha.rules.tenancy import proposal as proposals
 
     if not clusters and fleet is None:
         raise UsageError("no cluster is specified", remedy="--cluster prod=context:NAME, a context of the kubeconfig")
@@ -78,11 +78,11 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
             "a mapping file describes one cluster", value=", ".join(spec.clusters), remedy="name one: --cluster"
         )
     (name, order), *_ = spec.clusters.items()
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         cluster = opened(Settings.from_environment(), registry, name, order, folder)
         if cluster is None:
             raise UsageError(
-                "this cluster does not exist", value=name, remedy=_commands.command("k8sha up --cluster {}=…", name)
+                "this cluster does not exist", value=name, remedy=commands.command("k8sha up --cluster {}=…", name)
             )
         return name, proposals.read(cluster, label)
 
@@ -90,7 +90,7 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
 def _show(proposal: Proposal, missed: Sequence[Missed], absent: Sequence[str], path: str) -> None:
     """Prints the differences as a table, and the entries for tenants that are missing from the file."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.tenancy.proposal import entry_lines
+    from pytest_k8sha.rules.tenancy.proposal import entry_lines
 
     if not (missed or absent):
         console.say(f"{path} names each namespace of the cluster's tenants")

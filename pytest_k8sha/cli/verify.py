@@ -8,9 +8,8 @@ from typing import Any
 
 import click
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.cli import options
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 
 MAX_PROBLEMS = 30
 """The maximum number of problems that are printed. ``--json`` lists all."""
@@ -46,11 +45,11 @@ def verify(
     """
     from pytest_k8sha.cli import console
     from pytest_k8sha.cli.evidence import require_extra
-    from pytest_k8sha.evidence import archive
+    from pytest_k8sha.reports.evidence import archive
 
     if archive.is_pack(record):
         require_extra()
-        from pytest_k8sha.evidence import verification
+        from pytest_k8sha.reports.evidence import verification
 
         pack = verification.verify(
             record, key, tsa_ca=tsa_ca, head=head, length=length, original=original, withheld_texts=texts
@@ -77,7 +76,7 @@ def verify(
 
 
 def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str, Any]:
-    from pytest_k8sha.safety import hash_chain
+    from pytest_k8sha.core.safety import hash_chain
 
     paths = hash_chain.files(path) if path.is_dir() else [path]
     if len(paths) > 1:
@@ -89,7 +88,7 @@ def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str
     elif verification.crashed:
         problems.append("a run in it has no end: it crashed or is still running, or lines were cut off")
     if verification.ok and (verification.drill_version or verification.unknown_kinds):
-        from pytest_k8sha.evidence.sources import newer_format
+        from pytest_k8sha.reports.evidence.sources import newer_format
 
         if reason := newer_format(verification):
             notes.append(f"{reason}; the chain was checked, but reading its results needs an upgrade")
@@ -97,6 +96,3 @@ def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str
         notes.append("without --head, the replacement of the entire record cannot be detected")
     anchor = {"head": verification.head, "length": verification.length}
     return {"whole": not problems, **anchor, "problems": problems, "notes": notes}
-
-
-keep_earlier_names(__name__)

@@ -12,7 +12,7 @@ import click
 from pytest_k8sha.cli import options
 from pytest_k8sha.cli.check_selection import select
 from pytest_k8sha.cli.run_request import RunRequest
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.whatif.selection import WhatIf
 
 if TYPE_CHECKING:
@@ -92,8 +92,8 @@ def whatif(
 
 def _twin_of(path: Path) -> str:
     """Returns the value of ``--cluster``. The twin has the name of its source, to which exceptions refer."""
-    from pytest_k8sha.fleet.spec import NAME
-    from pytest_k8sha.providers.twin import snapshot_file
+    from pytest_k8sha.clusters.providers.twin import snapshot_file
+    from pytest_k8sha.clusters.spec import NAME
 
     if "," in str(path):
         raise UsageError("the path of a snapshot cannot contain a comma", value=str(path), remedy="rename it")
@@ -102,13 +102,13 @@ def _twin_of(path: Path) -> str:
 
 
 def _write_markdown(outcome: Outcome, path: Path) -> None:
-    from pytest_k8sha import _files
+    from pytest_k8sha.core import files
     from pytest_k8sha.reports.junit import code_block
     from pytest_k8sha.reports.terminal import Overview, arguments_for
 
     overview = Overview(outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record]))
     block = code_block("\n".join(overview.lines(_MARKDOWN_ROWS)))
     try:
-        _files.write(path, f"### k8sha whatif\n\n{block}\n", mode=0o644)
+        files.write(path, f"### k8sha whatif\n\n{block}\n", mode=0o644)
     except OSError as error:
         raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error

@@ -5,24 +5,24 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, cast
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.chaos.spec import text_of
-from pytest_k8sha.cluster_verbs import conditions
-from pytest_k8sha.cluster_verbs.references import ObjectName
-from pytest_k8sha.cluster_verbs.sources import package_format
+from pytest_k8sha.clusters.kube.manifests import in_order
+from pytest_k8sha.clusters.verbs import conditions
+from pytest_k8sha.clusters.verbs.references import ObjectName
+from pytest_k8sha.clusters.verbs.sources import package_format
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.errors import ProgramFailed, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.drills.checkpoint import Question
 from pytest_k8sha.drills.context import Outcome
 from pytest_k8sha.drills.spec import Condition
-from pytest_k8sha.errors import ProgramFailed, WaitTimeout
-from pytest_k8sha.failover.mechanisms.base import SwitchRefused
-from pytest_k8sha.kube.manifests import in_order
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.faults.chaos.spec import text_of
+from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Manual, Step
-    from pytest_k8sha.probes.steady_query import SteadyQuery
+    from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 
 def apply(context: Context, step: Step, location: Location) -> Outcome:
@@ -41,7 +41,7 @@ def wait(context: Context, step: Step) -> Outcome:
         return Outcome(f"waited {text_of(step.wait)}")
     if isinstance(step.wait, Condition):
         return _await_object(context, step, step.wait)
-    if context.await_recovery(_clock.now(), step.timeout, settled=True):
+    if context.await_recovery(clock.now(), step.timeout, settled=True):
         return Outcome("the service is up")
     verdict = Verdict.NOT_EVALUATED if context.is_overdue() else Verdict.INCONCLUSIVE  # the missed RTO is the finding
     return Outcome(f"the service did not recover in time; {context.monitor.state()}", verdict)
@@ -64,7 +64,7 @@ def _await_object(context: Context, step: Step, condition: Condition) -> Outcome
 
 def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
     """Accepts only samples from after the start of the step: older ones may precede the fault."""
-    start, holds, state = _clock.now(), cast("bool | None", None), ""
+    start, holds, state = clock.now(), cast("bool | None", None), ""
 
     def is_met() -> bool:
         nonlocal holds, state
@@ -77,15 +77,15 @@ def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
 
 
 def switch(context: Context, step: Step, member: str) -> Outcome:
-    failover, deadline = context.environment.failover, _clock.Deadline(step.timeout)
+    failover, deadline = context.environment.failover, clock.Deadline(step.timeout)
     mechanism, destination = failover.mechanism, failover.first if member == "failback" else member
     if mechanism.status().active == destination:
         return Outcome(f"{destination} is already active")
 
     def order() -> bool:
-        start = _clock.now()
+        start = clock.now()
         mechanism.failback() if member == "failback" else mechanism.switch(member)
-        fault = Fault(step.name, start, _clock.now())
+        fault = Fault(step.name, start, clock.now())
         if context.armed:
             context.monitor.faults.append(fault)
             context.fault = context.fault or fault
@@ -109,7 +109,7 @@ def command(context: Context, step: Step, argv: list[str]) -> Outcome:
         name = context.drill.cluster_name(step.cluster)
         env["KUBECONFIG"] = str(context.environment.cluster(name).kubeconfig) if name else os.devnull
     try:
-        completed = _process.run(
+        completed = processes.run(
             argv,
             timeout=step.timeout,
             env=env,

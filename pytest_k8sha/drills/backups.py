@@ -8,25 +8,25 @@ from datetime import datetime, timedelta
 from hashlib import file_digest, sha256
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha import _clock
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha.backup.manifests import backup as manifests
-from pytest_k8sha.backup.manifests import completeness
-from pytest_k8sha.backup.manifests.restore import restore as restore_manifests
+from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.disaster_recovery.backup.manifests import backup as manifests
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as restore_manifests
 from pytest_k8sha.drills.context import Outcome
 from pytest_k8sha.drills.monitor import UNKNOWN
-from pytest_k8sha.errors import Inconclusive, UsageError
-from pytest_k8sha.kube import normalize
-from pytest_k8sha.model import Verdict, nonce
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Restore, Snapshot, Step
-    from pytest_k8sha.fleet.cluster import Cluster
 
 
 class DatastoreBackup(Protocol):
@@ -99,7 +99,7 @@ class Backups:
     def restore(self, step: Step, source: Restore) -> Outcome:
         context = self._context
         cluster = context.environment.cluster(step.cluster)
-        backup, fault = self._read(cluster, source), Fault(step.name, _clock.now(), _clock.now())
+        backup, fault = self._read(cluster, source), Fault(step.name, clock.now(), clock.now())
         if context.armed:
             context.monitor.faults.append(fault)
             context.fault = context.fault or fault

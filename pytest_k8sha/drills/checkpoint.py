@@ -8,10 +8,10 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
-from pytest_k8sha import _files
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import Settings
 
 
 class Question(BaseModel):
@@ -69,8 +69,8 @@ class Checkpoint(BaseModel):
         try:
             self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             if source is not None:
-                _files.write(self.source, source, durable=True)
-            _files.write(self.folder / "checkpoint.json", self.model_dump_json(), durable=True)
+                files.write(self.source, source, durable=True)
+            files.write(self.folder / "checkpoint.json", self.model_dump_json(), durable=True)
         except OSError as error:
             raise EnvironmentFailure(f"{self.folder} cannot be written: {error.strerror}") from error
 
@@ -80,7 +80,7 @@ class Checkpoint(BaseModel):
 
     def ask(self, question: Question) -> None:
         self.withdraw(question)
-        _files.write(self.folder / f"{question.step}.question", question.model_dump_json())
+        files.write(self.folder / f"{question.step}.question", question.model_dump_json())
 
     def withdraw(self, question: Question) -> None:
         for suffix in ("question", "answer"):
@@ -104,7 +104,7 @@ class Checkpoint(BaseModel):
                 f"step {question.step} must be answered by another person", value=name, allowed=[question.person]
             )
         answer = Answer(text=text.strip(), name=question.person or name.strip())
-        _files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
+        files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
 
     def answer_to(self, question: Question) -> Answer | None:
         path = self.folder / f"{question.step}.answer"

@@ -6,36 +6,36 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.kube import selectors
+from pytest_k8sha.clusters.undo_names import BOOK
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, K8shaError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_ledger import LeaderStore as LeaderStore
-from pytest_k8sha.errors import ApiError, K8shaError
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.undo_names import BOOK
-from pytest_k8sha.kube import selectors
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import ledger_stores
-from pytest_k8sha.probes.api import apiread
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.probes.polling import Poller
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.probes.stores import ConfigMapStore, HttpStore
-from pytest_k8sha.probes.target import Target
-from pytest_k8sha.workloads.model import is_serving
+from pytest_k8sha.faults.probes import ledger_stores
+from pytest_k8sha.faults.probes.api import apiread
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.polling import Poller
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.stores import ConfigMapStore, HttpStore
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.workloads.model import is_serving
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import ExitStack
 
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.interval import Interval
-    from pytest_k8sha.probes.loss import Loss
-    from pytest_k8sha.probes.writer import Writer
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.writer import Writer
 
 
 @dataclass(frozen=True)
@@ -57,13 +57,13 @@ class ReadinessPoller(Poller):
         self.samples: list[Sample] = []
 
     def look(self) -> float:
-        sent, outcome, instance = _clock.now(), Outcome.MISSED, ""
+        sent, outcome, instance = clock.now(), Outcome.MISSED, ""
         for name, cluster in self._environment.clusters.items():
             if self._probe.cluster in {"", name} and not instance:
                 with suppress(K8shaError):  # an API that does not answer says nothing about the pods
                     outcome, instance = (Outcome.OK, name) if self._is_ready(cluster) else (Outcome.ERROR, "")
-        self.samples.append(Sample(len(self.samples), sent, sent, _clock.now(), outcome, instance=instance))
-        return max(0.0, sent + 1 / self._probe.rate - _clock.now())
+        self.samples.append(Sample(len(self.samples), sent, sent, clock.now(), outcome, instance=instance))
+        return max(0.0, sent + 1 / self._probe.rate - clock.now())
 
     def _is_ready(self, cluster: Cluster) -> bool:
         (kind, name), timeout = self._probe.ready.split("/"), self._probe.timeout
@@ -90,7 +90,7 @@ def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -
     if probe.api:
         target = apiread(environment.cluster(probe.cluster))
     elif probe.inside:
-        from pytest_k8sha.probes.pod_target import inside
+        from pytest_k8sha.faults.probes.pod_target import inside
 
         target = inside(environment.cluster(probe.cluster), probe.url, expect=probe.expect, namespace=probe.namespace)
     else:
@@ -139,7 +139,7 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         store = stack.enter_context(open_store(cluster, options.namespace or "default", options.timeout))
         return str(store), store
     if options.storage_class:
-        from pytest_k8sha.probes.volume_store import volume_store
+        from pytest_k8sha.faults.probes.volume_store import volume_store
 
         cluster = environment.cluster(options.cluster)
         where = cluster.create_namespace("k8sha-drill"), options.storage_class, options.node
@@ -149,7 +149,7 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         shards = database_ledger.find(environment.databases(options.cluster, options.namespace or "default"), options)
         database = database_ledger.DatabaseStore([LeaderStore(shard, stack) for shard in shards])
         return str(database), database
-    from pytest_k8sha.failover.scenarios.traffic import forget
+    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import forget
 
     service = options.url or environment.failover.plan.service.url
     url = f"{service.rstrip('/')}/{nonce('drill')}"

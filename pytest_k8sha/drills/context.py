@@ -6,25 +6,25 @@ import threading
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
-from pytest_k8sha.chaos.experiment import Aborted
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.notifications.delivery import Notification, send
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills.database_causes import DatabaseSearch
 from pytest_k8sha.drills.monitor import Monitor
-from pytest_k8sha.errors import WaitTimeout
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.notifications.delivery import Notification, send
+from pytest_k8sha.faults.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
+from pytest_k8sha.faults.chaos.experiment import Aborted
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.chaos.experiment import Experiment
+    from pytest_k8sha.core.notifications.delivery import Delivery
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.drills.recorder import Recorder
-    from pytest_k8sha.notifications.delivery import Delivery
-    from pytest_k8sha.probes.outage import Fault
+    from pytest_k8sha.faults.chaos.experiment import Experiment
+    from pytest_k8sha.faults.probes.outage import Fault
 
 T = TypeVar("T")
 
@@ -59,7 +59,7 @@ class Context:
         self.experiments: list[Experiment] = []
         self.leftovers: list[str] = []
         self.database_search = DatabaseSearch(environment)
-        self._next_poll = _clock.Deadline(0)
+        self._next_poll = clock.Deadline(0)
         self._lock = threading.Lock()
 
     def check(self) -> None:
@@ -77,7 +77,7 @@ class Context:
         if self.recorder.failure or self.interrupted.is_set():
             return self.recorder.failure or "the drill was interrupted"
         if self.armed and self.drill.abort and self._next_poll.passed:
-            self._next_poll = _clock.Deadline(LOOK_EVERY)
+            self._next_poll = clock.Deadline(LOOK_EVERY)
             return self.monitor.abort_reason(self.drill.abort)
         return ""
 
@@ -99,7 +99,7 @@ class Context:
     def await_recovery(self, since: float, timeout: float, *, settled: bool = False) -> bool:
         """Waits for the service, and returns whether it is up. Gives up when the outage exceeds the RTO, after a grace
         period of a few seconds for a recent repair to take effect."""
-        recovered, grace = False, _clock.now() + self.monitor.stable
+        recovered, grace = False, clock.now() + self.monitor.stable
 
         def is_decided() -> bool:
             nonlocal recovered

@@ -6,16 +6,16 @@ import threading
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.continuity.drill_record import Cause
-from pytest_k8sha.databases.engine import Status
-from pytest_k8sha.databases.pod_database import PodDatabase
-from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
+from pytest_k8sha.disaster_recovery.databases.engine import Status
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.databases.operators import Database
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.drills.environment import Environment
 
 MAX_AGE = 15.0
@@ -40,7 +40,7 @@ def no_primary(database: Database, members: Mapping[str, Status | str]) -> Cause
 
 @dataclass
 class Result:
-    """The result of one search, in the terms of `pytest_k8sha.continuity.drill_record.Diagnosis`."""
+    """The result of one search, in the terms of `pytest_k8sha.disaster_recovery.continuity.drill_record.Diagnosis`."""
 
     causes: list[Cause] = field(default_factory=list)
     searched: list[str] = field(default_factory=list)
@@ -57,10 +57,10 @@ class DatabaseSearch:
         self._environment = environment
         self._results: dict[str, Result] = {}
 
-    def poll(self, cluster: str, namespaces: Sequence[str], deadline: _clock.Deadline) -> Result:
+    def poll(self, cluster: str, namespaces: Sequence[str], deadline: clock.Deadline) -> Result:
         """Returns the result of the cluster's search, and starts one unless it is running."""
         result = self._results.get(cluster)
-        if result is None or (result.done.is_set() and _clock.now() - result.ended > MAX_AGE):
+        if result is None or (result.done.is_set() and clock.now() - result.ended > MAX_AGE):
             result = self._results[cluster] = Result()
             arguments = (cluster, namespaces, result)
             threading.Thread(target=self._search, args=arguments, name="k8sha-databases", daemon=True).start()
@@ -81,5 +81,5 @@ class DatabaseSearch:
         except K8shaError as error:
             result.unread.append(f"databases: {error.problem}")
         finally:
-            result.ended = _clock.now()
+            result.ended = clock.now()
             result.done.set()

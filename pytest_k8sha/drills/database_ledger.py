@@ -7,21 +7,21 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved.databases import as_database
-from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.engine import Status
-from pytest_k8sha.databases.pod_database import PodDatabase, TableConnection
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.writes import Outcome
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.adapters import as_database
+from pytest_k8sha.disaster_recovery.databases.engine import Status
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, TableConnection
+from pytest_k8sha.faults.probes.writes import Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from contextlib import ExitStack
 
-    from pytest_k8sha.databases.operators import Connection, Database
+    from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
     from pytest_k8sha.drills import spec
-    from pytest_k8sha.probes.writes import Record
+    from pytest_k8sha.faults.probes.writes import Record
 
 ELECTION_TIMEOUT = 30.0
 

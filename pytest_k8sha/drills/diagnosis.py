@@ -6,27 +6,27 @@ import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._text import one_line
-from pytest_k8sha.chaos.preflight import quorum
-from pytest_k8sha.continuity.drill_record import Cause, Diagnosis
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, K8shaError, TransportError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.safety.secret_masks import Masks
+from pytest_k8sha.core.text import one_line
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills import workload_causes
 from pytest_k8sha.drills.database_causes import no_primary
 from pytest_k8sha.drills.database_ledger import DatabaseStore
 from pytest_k8sha.drills.spec import walk
 from pytest_k8sha.drills.workload_causes import Namespace, Nodes
-from pytest_k8sha.errors import ApiError, K8shaError, TransportError
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import Impact
-from pytest_k8sha.safety.secret_masks import Masks
-from pytest_k8sha.tenancy.object_reader import OBJECTS, Reader
+from pytest_k8sha.faults.chaos.preflight import quorum
+from pytest_k8sha.rules.tenancy.object_reader import OBJECTS, Reader
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 BUDGET = 3.0
 """Seconds for the requests to one cluster."""
@@ -93,7 +93,7 @@ class _Search:
             yield Cause(reason="FailoverIneffective", subject=subject, message=message, remedy=remedy)
 
     def cluster(self, cluster: Cluster) -> list[Cause]:
-        reader = Reader(cluster, _clock.Deadline(BUDGET), self.masks)
+        reader = Reader(cluster, clock.Deadline(BUDGET), self.masks)
         self.searched.append(f"the control plane of {cluster.name}")
         stopped = {node for name, node in self._environment.stopped_nodes.copy() if name == cluster.name}
         try:

@@ -9,29 +9,29 @@ from contextlib import ExitStack, contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.errors import EnvironmentFailure, K8shaError
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.recover import sweep
-from pytest_k8sha.fleet.spec import FleetSpec
-from pytest_k8sha.fleet.undo_names import HOME, PATCH
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.recover import sweep
+from pytest_k8sha.clusters.spec import FleetSpec
+from pytest_k8sha.clusters.undo_names import HOME, PATCH
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.databases.operators import Database
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.drills.drill import Drill
-    from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.run import RunFolder
-    from pytest_k8sha.providers.base import Progress
 
 LOCK_SECONDS = 600.0
 
@@ -56,8 +56,8 @@ class Environment:
 
     def databases(self, cluster: str, namespace: str) -> list[Database]:
         """Returns the databases of a namespace: those that the cluster's restore plan names, and those discovered."""
-        from pytest_k8sha.backup import plan
-        from pytest_k8sha.databases import operators
+        from pytest_k8sha.disaster_recovery.backup import plan
+        from pytest_k8sha.disaster_recovery.databases import operators
 
         path = self.drill.clusters[self.drill.cluster_name(cluster)].restore
         return operators.discover(self.cluster(cluster), [namespace], plan.load(path).databases if path else ())
@@ -101,11 +101,11 @@ class Environment:
             for image in dict.fromkeys([*order.build, *order.images]):
                 cluster.load_image(image, order.build.get(image))
             if order.apply:
-                from pytest_k8sha.tenancy.network.probe_pods import image_of
+                from pytest_k8sha.rules.tenancy.network.probe_pods import image_of
 
                 cluster.apply(manifests.load(order.apply, {"image": image_of(cluster)}))
         if self.drill.spec.failover == "example":
-            from pytest_k8sha.failover.mechanisms.factory import example_service
+            from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import example_service
 
             self._progress("starting the example service")
             example = example_service(self.clusters, self.folder.private / "example")
@@ -113,7 +113,7 @@ class Environment:
 
     @cached_property
     def failover(self) -> DrillEnvironment:
-        from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
+        from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 
         if self.failover_plan is None:
             raise EnvironmentFailure("the example service is not running")
@@ -130,7 +130,7 @@ class Environment:
         that."""
         failover = self.failover
         if (active := failover.mechanism.status().active) != failover.first:
-            remedy = _commands.command("k8sha failover failback {}", failover.path)
+            remedy = commands.command("k8sha failover failback {}", failover.path)
             raise EnvironmentFailure(f"{active} is active, but a drill must start from {failover.first}", remedy=remedy)
         failover.fit(calm=True)
         patch = failover.plan.mechanism.object

@@ -8,21 +8,21 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.experiment import Aborted
-from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import actions, faults, standby, workflows
 from pytest_k8sha.drills.backups import Backups
 from pytest_k8sha.drills.context import Outcome
 from pytest_k8sha.drills.spec import step_id, walk
 from pytest_k8sha.drills.verify import verify
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.faults.chaos.experiment import Aborted
+from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from pytest_k8sha.continuity.drill_record import Step as RecordedStep
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import Step as RecordedStep
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step
 
@@ -59,7 +59,7 @@ class Executor:
 
     def _record(self, entry: RecordedStep, action: Callable[[], Outcome]) -> tuple[Outcome, float]:
         """Returns the outcome of the action, and its duration."""
-        recorder, clock = self._context.recorder, _clock.Deadline(0)
+        recorder, timer = self._context.recorder, clock.Deadline(0)
         entry = entry.model_copy(update={"started": recorder.wall()})
         recorder.write(entry)
         recorder.say(f"step {entry.id}: {entry.name}")
@@ -70,7 +70,7 @@ class Executor:
         except Exception as error:  # noqa: BLE001 - whatever it is, the drill is rolled back and the record says why
             notes = getattr(error, "__notes__", [])
             outcome = Outcome("; ".join([Judge().conclude(error)[1], *notes]), Verdict.INCONCLUSIVE)
-        duration = round(clock.spent, 3)
+        duration = round(timer.spent, 3)
         fields = {"verdict": outcome.verdict, "summary": outcome.summary, "details": outcome.details, **outcome.fields}
         recorder.write(entry.model_copy(update={"duration": duration, **fields}))
         recorder.say(f"step {entry.id}: {outcome.verdict} after {duration:.1f} s: {outcome.summary}")
@@ -78,7 +78,7 @@ class Executor:
 
     def _step(self, location: Location, step: Step) -> bool:
         context, recorder = self._context, self._context.recorder
-        entry, started = context.drill.planned_step(location, step), _clock.now()
+        entry, started = context.drill.planned_step(location, step), clock.now()
         if entry.id in self._done:
             return True
         outcome, duration = self._record(entry, partial(self._perform, location, step))

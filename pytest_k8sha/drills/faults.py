@@ -6,22 +6,22 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.engine import Observation, Plan
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Blocked, Experiment
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import Outcome
 from pytest_k8sha.drills.spec import SiteLoss, step_id
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.faults.chaos.engine import Observation, Plan
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment
+from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.chaos.experiment import Phase
-    from pytest_k8sha.chaos.lock import ClusterLock
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step
+    from pytest_k8sha.faults.chaos.experiment import Phase
+    from pytest_k8sha.faults.chaos.lock import ClusterLock
 
 PROVE_WITHIN = 60.0
 """Seconds within which a fault injected by a command or a person must cause a failed request."""
@@ -55,7 +55,7 @@ class ExperimentStep:
                 stack.enter_context(self._experiment.running())
             context.experiments.append(self._experiment)
             stack.callback(context.experiments.remove, self._experiment)
-            hold = _clock.Deadline(context.drill.hold(self._location, self._step))
+            hold = clock.Deadline(context.drill.hold(self._location, self._step))
             if during():
                 context.wait(lambda: False, hold.left)
                 self._await_recovery(hold.started)
@@ -66,7 +66,7 @@ class ExperimentStep:
 
     def _build(self, lock: ClusterLock) -> Experiment:
         if isinstance(self._step.experiment, SiteLoss):
-            from pytest_k8sha.failover.scenarios import cluster_faults
+            from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 
             part = getattr(cluster_faults, self._step.experiment.lose.upper())
             loss: Experiment = self._context.environment.failover.experiment(self._cluster.name, part)
@@ -81,7 +81,7 @@ class ExperimentStep:
         return Observation(holds=False, seen="the drill is still running")
 
     def _await_recovery(self, since: float) -> None:
-        context, deadline = self._context, _clock.Deadline(self._step.timeout)
+        context, deadline = self._context, clock.Deadline(self._step.timeout)
         if not context.drill.objectives.keys() & {"rto", "rpo"}:
             return
         if isinstance(self._step.experiment, SiteLoss) and self._step.experiment.lose != "servers":
@@ -96,7 +96,7 @@ class ExperimentStep:
             context.recorder.event("data complete", comparison, step=step_id(self._location))
 
     def _on_phase(self, phase: Phase) -> None:
-        context, experiment, now = self._context, self._experiment, _clock.now()
+        context, experiment, now = self._context, self._experiment, clock.now()
         order, report, identifier = experiment.order, experiment.report, step_id(self._location)
         plan = Plan(order, report.targets)
         nodes = {(self._cluster.name, t.name) for t in plan.targets if order.spec.nodes and order.spec.action == "stop"}
@@ -124,11 +124,11 @@ class ExperimentStep:
 
 def external_fault(context: Context, step: Step, location: Location, action: Callable[[], Outcome]) -> Outcome:
     """A step with ``event: fault``. Only a failed request proves that it had an effect."""
-    fault = context.fault = Fault(step.name, _clock.now())
+    fault = context.fault = Fault(step.name, clock.now())
     context.monitor.faults.append(fault)
     context.recorder.event("fault", step.name, step=step_id(location), at=fault.start)
     outcome = action()
-    fault.end, within = _clock.now(), min(step.timeout, PROVE_WITHIN)
+    fault.end, within = clock.now(), min(step.timeout, PROVE_WITHIN)
     if outcome.verdict is not Verdict.PASSED:
         return outcome
     if failure := context.wait(lambda: context.monitor.first_failure(fault.start), within):

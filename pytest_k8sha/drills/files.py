@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
 
-from pytest_k8sha._yaml.documents import parse_file, single_mapping
-from pytest_k8sha._yaml.models import validate
-from pytest_k8sha.chaos import spec as experiment_spec
+from pytest_k8sha.clusters import spec as fleet_spec
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
+from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.drills import spec as drill_spec
 from pytest_k8sha.drills.drill import Drill
 from pytest_k8sha.drills.spec import STEP_LISTS, DrillSpec
 from pytest_k8sha.drills.validation import Validation
-from pytest_k8sha.errors import FileProblem, FileProblems, UsageError
-from pytest_k8sha.fleet import spec as fleet_spec
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.tenancy.models.registry import Models
+from pytest_k8sha.faults.chaos import spec as experiment_spec
+from pytest_k8sha.rules.tenancy.models.registry import Models
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -6,21 +6,20 @@ import math
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.abort import MAX_SAMPLE_DELAY as LATE
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval, worst
-from pytest_k8sha.probes.objective import Objective
-from pytest_k8sha.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage, span
-from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.chaos.abort import MAX_SAMPLE_DELAY as LATE
+from pytest_k8sha.faults.probes.interval import Interval, worst
+from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage, span
+from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.chaos.abort import Abort
     from pytest_k8sha.drills.clients import Source, Writes
-    from pytest_k8sha.probes.objective import Clause
-    from pytest_k8sha.probes.sample import Sample
+    from pytest_k8sha.faults.chaos.abort import Abort
+    from pytest_k8sha.faults.probes.objective import Clause
+    from pytest_k8sha.faults.probes.sample import Sample
 
 UNKNOWN = Interval(0.0, math.inf)
 
@@ -83,7 +82,7 @@ class Monitor:
         """Returns why the drill must abort: a condition is met or has no data. Empty otherwise."""
         for source in self.sources:
             samples = source.samples()
-            silence = _clock.now() - max((s.done or s.scheduled for s in samples), default=0.0)
+            silence = clock.now() - max((s.done or s.scheduled for s in samples), default=0.0)
             if silence > 2 * source.timeout + LATE + max(clause.over for clause in abort.clauses):
                 return f"no data for the abort condition: no sample of the {source.name} for {silence:.0f} s"
             for observation in (clause.look(samples) for clause in abort.clauses):
@@ -155,6 +154,3 @@ def _streak(samples: list[Sample], since: float = 0.0) -> float:
     start = max([since, *(sample.sent for sample in samples if _failed(sample))])
     successes = [sample.sent for sample in samples if sample.ok and sample.sent > start]
     return max(successes) - min(successes) if len(successes) >= STEADY_COUNT else 0.0
-
-
-keep_earlier_names(__name__)

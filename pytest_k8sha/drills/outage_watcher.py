@@ -6,12 +6,12 @@ import math
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha import _clock
-from pytest_k8sha.continuity.drill_record import Diagnosis
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Diagnosis
 from pytest_k8sha.drills.diagnosis import diagnose
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.polling import Poller
-from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha.faults.probes.polling import Poller
+from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
@@ -44,7 +44,7 @@ class OutageWatcher(Poller):
         self._stopped.set()  # without a join: a request may hang
 
     def look(self) -> float:
-        context, started = self._context, _clock.now()
+        context, started = self._context, clock.now()
         failure = context.monitor.first_failure(self.captures[-1].ended if self.captures else 0.0)
         if failure is None or context.monitor.first_failure(max(failure + MIN_OUTAGE, started - MIN_OUTAGE)) is None:
             return 0.5
@@ -54,8 +54,8 @@ class OutageWatcher(Poller):
             diagnosis = Diagnosis(
                 time=context.recorder.wall(started), unread=(f"the search raised {type(error).__name__}",)
             )
-        self.captures.append(Capture(started, _clock.now(), diagnosis))
-        return min(MAX_PAUSE, max(IDLE_FACTOR * (_clock.now() - started), len(self.captures) / 5))
+        self.captures.append(Capture(started, clock.now(), diagnosis))
+        return min(MAX_PAUSE, max(IDLE_FACTOR * (clock.now() - started), len(self.captures) / 5))
 
     def conclusion(self) -> Diagnosis | None:
         """Returns the diagnosis of the longest outage, or None if no outage contributed to the verdict.

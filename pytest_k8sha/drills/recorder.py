@@ -8,19 +8,20 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import __version__, _clock, _files
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.continuity.drill_record import Attachment, End, Event
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.model import Run, Verdict, nonce
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.safety.redact import Redactor
+from pytest_k8sha import __version__
+from pytest_k8sha.core import clock, files
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Attachment, End, Event
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from pytest_k8sha.continuity.drill_record import DrillResult, Entry, EventKind
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Entry, EventKind
 
 ATTACHMENTS = {"drill.yaml": "the drill file", "samples.jsonl": "every request of the probe and the ledger"}
 
@@ -34,7 +35,7 @@ class Recorder:
         self.failure = ""
         self._redactor, self._secrets = Redactor(), set[str]()
         self._lock = threading.RLock()
-        self._origin = _clock.wall(), _clock.now()
+        self._origin = clock.wall(), clock.now()
         # A loss of power can cut the last line short, and such a file cannot be continued.
         name = f"{nonce('record')}.jsonl" if any(record.problems for record in result.records) else "record.jsonl"
         self._record = hash_chain.Record(out / name, run, redactor=self._redactor)
@@ -61,7 +62,7 @@ class Recorder:
 
     def write(self, entry: Entry) -> None:
         with self._lock:
-            self.result.add(entry, _clock.wall())
+            self.result.add(entry, clock.wall())
             self.append(entry.line_kind, drill_record.line_data(self.result.id, entry))
 
     def event(self, kind: EventKind, text: str, *, step: str = "", at: float | None = None) -> None:
@@ -71,14 +72,14 @@ class Recorder:
 
     def wall(self, at: float | None = None) -> datetime:
         """Converts a monotonic time to a date, so that changes to the system clock do not reorder the timeline."""
-        return self._origin[0] + timedelta(seconds=(_clock.now() if at is None else at) - self._origin[1])
+        return self._origin[0] + timedelta(seconds=(clock.now() if at is None else at) - self._origin[1])
 
     def say(self, text: str) -> None:
         self._progress(self.redactor.text(text))
 
     def attach(self, name: str, content: str | bytes) -> None:
         try:
-            _files.write(self.out / name, content)
+            files.write(self.out / name, content)
         except OSError as error:
             self.failure = self.failure or f"{self.out / name} cannot be written: {error.strerror}"
 
@@ -92,7 +93,7 @@ class Recorder:
 
     def close(self) -> None:
         """Raises `EnvironmentFailure` when the record is incomplete."""
-        status, duration = int(self.result.verdict is not Verdict.PASSED), round(_clock.now() - self._origin[1], 3)
+        status, duration = int(self.result.verdict is not Verdict.PASSED), round(clock.now() - self._origin[1], 3)
         self.append("run.end", {"exitstatus": status, "duration": duration})
         self._record.close()
         if self.failure:

@@ -5,8 +5,14 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.clusters import recover as runs
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import ClusterOrder
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import conclusion, files
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
@@ -14,18 +20,12 @@ from pytest_k8sha.drills.environment import Environment
 from pytest_k8sha.drills.executor import Executor
 from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.drills.spec import step_id
-from pytest_k8sha.errors import EnvironmentFailure, K8shaError, UsageError
-from pytest_k8sha.fleet import recover as runs
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import ClusterOrder
-from pytest_k8sha.model import Run, Verdict, nonce
-from pytest_k8sha.providers.registry import Registry
 from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.continuity.drill_record import DrillResult
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
-    from pytest_k8sha.providers.base import Progress
 
 
 def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -> runs.Recovered:
@@ -134,7 +134,7 @@ def publish(checkpoint: Checkpoint, drill: Drill | None, progress: Progress) -> 
     try:
         progress(f"report: {report.write(result, checkpoint.out)}")
         if drill and drill.spec.improvements:
-            from pytest_k8sha.continuity import follow_up
+            from pytest_k8sha.disaster_recovery.continuity import follow_up
 
             for line in follow_up.after_drill(drill.path.parent / drill.spec.improvements, result):
                 progress(line)

@@ -7,10 +7,14 @@ import threading
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._signals import Interruption
-from pytest_k8sha.chaos.experiment import SETTLE, Aborted
-from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.signals import Interruption
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import clients, conclusion, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
@@ -18,17 +22,13 @@ from pytest_k8sha.drills.environment import Environment
 from pytest_k8sha.drills.executor import Executor
 from pytest_k8sha.drills.outage_watcher import OutageWatcher
 from pytest_k8sha.drills.recorder import Recorder
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.faults.chaos.experiment import SETTLE, Aborted
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.drills.drill import Drill
-    from pytest_k8sha.providers.base import Progress
 
 
 class Runner:
@@ -74,7 +74,7 @@ class Runner:
         checkpoint.overrides = {name: order.model_dump_json() for name, order in drill.clusters.items()}
         folder.run.secrets.update(secret for receiver in drill.receivers for secret in receiver.secrets)
         result = (
-            drill_record.load(out)[-1] if killed else drill_record.DrillResult(drill_id, drill.plan(), _clock.wall())
+            drill_record.load(out)[-1] if killed else drill_record.DrillResult(drill_id, drill.plan(), clock.wall())
         )
         try:
             checkpoint.save(drill.source)
@@ -141,7 +141,7 @@ class Runner:
     def _await_recovery(self, context: Context) -> None:
         monitor, rto = context.monitor, self.drill.objectives.get("rto")
         # From now, and not from the last fault: a probe that has died since must not pass.
-        if not context.await_recovery(_clock.now(), (rto.limit if rto else 0.0) + monitor.stable + SETTLE):
+        if not context.await_recovery(clock.now(), (rto.limit if rto else 0.0) + monitor.stable + SETTLE):
             monitor.unrecovered = True
             if not context.is_overdue():
                 raise Inconclusive(f"the service is not up after the last step; {monitor.state()}")

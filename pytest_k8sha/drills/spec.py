@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, ConfigDict, Field, TypeAdapter, WithJsonSchema, WrapValidator, field_validator
 
-from pytest_k8sha._plan_file import Date, Part, plain_text
-from pytest_k8sha.chaos.spec import Seconds, Spec
-from pytest_k8sha.probes.steady_query import SteadyQuery
+from pytest_k8sha.core.plan_file import Date, Part, plain_text
+from pytest_k8sha.faults.chaos.spec import Seconds, Spec
+from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

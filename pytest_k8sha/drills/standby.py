@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _http
+from pytest_k8sha.core import http_request
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import Outcome
 from pytest_k8sha.drills.spec import Standby
-from pytest_k8sha.model import Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.failover.plan import Member
     from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.failover.plan import Member
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
 
 CLASSES = ("cold", "warm", "hot")
 _REQUEST_TIMEOUT = 5.0
@@ -81,8 +81,8 @@ def _by_request(member: Member) -> Observation:
     if not (url := member.health or member.url):
         return Observation(CLASSES, "the failover plan has no URL for it")
     try:
-        status = _http.ask("GET", url.replace("{nonce}", "standby"), timeout=_REQUEST_TIMEOUT).status
-    except _http.FAILURES:
+        status = http_request.ask("GET", url.replace("{nonce}", "standby"), timeout=_REQUEST_TIMEOUT).status
+    except http_request.FAILURES:
         return Observation(CLASSES, "its URL in the failover plan does not respond")
     if status != 200:
         return Observation(CLASSES, f"its URL in the failover plan returns status {status}")

@@ -8,23 +8,23 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.spec import ExperimentSpec, Metadata, Spec
-from pytest_k8sha.checks.catalogue import ID_PATTERN, SUITES, Catalogue
-from pytest_k8sha.cluster_verbs import conditions, sources
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.verbs import conditions, sources
+from pytest_k8sha.core.errors import FileProblems, K8shaError, UsageError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills import workflow_engines
 from pytest_k8sha.drills.spec import Condition, SiteLoss, step_id
-from pytest_k8sha.errors import FileProblems, K8shaError, UsageError
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Impact
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
+from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, Catalogue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
     from pytest_k8sha.drills.drill import Drill
     from pytest_k8sha.drills.spec import Location, Restore, Step, Workflow
-    from pytest_k8sha.errors import FileProblem
-    from pytest_k8sha.failover import plan as failover_plan
 
 STEADY_STATE_KINDS = ("wait", "query", "verify", "command", "manual")
 
@@ -173,8 +173,8 @@ class StepValidation:
         return Impact.DISRUPT if step.experiment or step.restore or step.workflow else Impact.OBSERVE
 
     def _experiment(self, location: Location, step: Step) -> None:
-        from pytest_k8sha.chaos import files
-        from pytest_k8sha.chaos.manifests import checked
+        from pytest_k8sha.faults.chaos import files
+        from pytest_k8sha.faults.chaos.manifests import checked
 
         match step.experiment:
             case SiteLoss(lose=part):

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _http
-from pytest_k8sha.backup import plan as restore_plan
-from pytest_k8sha.chaos.abort import Abort
-from pytest_k8sha.chaos.spec import text_of
-from pytest_k8sha.continuity import bia
+from pytest_k8sha.clusters.kube import kubeconfig, manifests
+from pytest_k8sha.core import http_request
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.notifications.receivers import resolve
+from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
+from pytest_k8sha.disaster_recovery.continuity import bia
+from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills.spec import KINDS, Condition, Standby, walk
 from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.failover import plan as failover_plan
-from pytest_k8sha.kube import kubeconfig, manifests
-from pytest_k8sha.model import Impact
-from pytest_k8sha.notifications.receivers import resolve
-from pytest_k8sha.probes import ledger_stores
-from pytest_k8sha.probes.objective import Clause, Objective
-from pytest_k8sha.probes.pod_target import check_askable
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.faults.chaos.abort import Abort
+from pytest_k8sha.faults.chaos.spec import text_of
+from pytest_k8sha.faults.probes import ledger_stores
+from pytest_k8sha.faults.probes.objective import Clause, Objective
+from pytest_k8sha.faults.probes.pod_target import check_askable
+from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.spec import Step
@@ -108,7 +108,7 @@ class Validation(StepValidation):
             if ledger.failover:
                 self._members()
             elif ledger.url:
-                _http.checked(ledger.url)
+                http_request.checked(ledger.url)
             else:
                 self._allow(ledger.cluster, Impact.DISRUPT if ledger.database or ledger.store else Impact.EXERCISE)
 
@@ -130,7 +130,7 @@ class Validation(StepValidation):
 
     def _improvements(self) -> None:
         if self.drill.spec.improvements:
-            from pytest_k8sha.continuity import follow_up
+            from pytest_k8sha.disaster_recovery.continuity import follow_up
 
             follow_up.check(self.drill.path.parent / self.drill.spec.improvements, self.drill.spec.verifies)
 

@@ -8,13 +8,13 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands, _process
-from pytest_k8sha.chaos.spec import text_of
-from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha.core import commands, processes
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills.context import Outcome
-from pytest_k8sha.model import Verdict, nonce
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.faults.chaos.spec import text_of
+from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,7 +32,7 @@ def verify(context: Context, step: Step, references: list[str]) -> Outcome:
     folder.mkdir(mode=0o700)
     env = {name: value for name, value in os.environ.items() if name not in {"PYTEST_ADDOPTS", "PYTEST_CURRENT_TEST"}}
     argv, log = _command(context, step, references, folder), folder / "log"
-    child = _process.start(argv, log=log, env=env, cwd=context.drill.path.parent, die_with_parent=True, detached=True)
+    child = processes.start(argv, log=log, env=env, cwd=context.drill.path.parent, die_with_parent=True, detached=True)
     try:
         finished = context.wait(lambda: child.code is not None, step.timeout)
     finally:
@@ -76,4 +76,4 @@ def _command(context: Context, step: Step, references: list[str], folder: Path) 
         argv.append(f"--k8sha-record={folder / 'record.jsonl'}")
     if step.namespace:
         argv.append(f"--k8sha-namespace={step.namespace}")
-    return argv + _commands.argv("{}", [drill.check_nodes.get(reference, reference) for reference in references])
+    return argv + commands.argv("{}", [drill.check_nodes.get(reference, reference) for reference in references])

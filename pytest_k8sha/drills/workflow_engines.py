@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 @dataclass(frozen=True)

@@ -6,21 +6,21 @@ from __future__ import annotations
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._addresses import join_host_port
-from pytest_k8sha.chaos.spec import text_of
-from pytest_k8sha.cluster_verbs.references import ObjectName
+from pytest_k8sha.clusters.verbs.references import ObjectName
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.drills.context import Outcome
 from pytest_k8sha.drills.workflow_engines import WorkflowStatus, select
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.faults.chaos.spec import text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step, Workflow
-    from pytest_k8sha.fleet.cluster import Cluster
 
 OBSERVATION = 10.0
 """Seconds that the step watches the service before and after the workflow, in addition to the request timeout."""
@@ -38,13 +38,13 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
         parameters, was_notified = dict(workflow.parameters), None
         if workflow.webhook:
             parameters[workflow.webhook], was_notified = stack.enter_context(receiver(cluster))
-        since = _clock.now()
+        since = clock.now()
         if not context.wait(lambda: monitor.first_failure(since), window):
             return Outcome("the workflow was not started, because the service is not down", Verdict.INCONCLUSIVE)
         manifest = engine.new_run(definition, parameters)
         name, runs = nonce("k8sha-drill"), cluster.resource(manifest["apiVersion"], manifest["kind"])
         manifest["metadata"] = {**manifest.get("metadata", {}), "name": name, "namespace": namespace}
-        deadline, status = _clock.Deadline(step.timeout), WorkflowStatus(None, "")
+        deadline, status = clock.Deadline(step.timeout), WorkflowStatus(None, "")
 
         def has_ended() -> bool:
             nonlocal status
@@ -60,10 +60,10 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
         if status.succeeded is None:
             summary = f"the workflow did not end within {text_of(step.timeout)}, and was deleted: {status.message}"
             return Outcome(summary, Verdict.FAILED)
-        ended, seconds = _clock.now(), deadline.spent
+        ended, seconds = clock.now(), deadline.spent
         timeout = max(window + monitor.stable, deadline.left if status.succeeded else 0.0)
         recovered = context.await_recovery(ended, timeout, settled=True)
-        if not recovered and monitor.first_failure(_clock.now() - window) is None:
+        if not recovered and monitor.first_failure(clock.now() - window) is None:
             return Outcome(f"the state of the service is unknown; {monitor.state()}", Verdict.INCONCLUSIVE)
         notified = was_notified() if was_notified else None
     verdict, summary = judge(status, recovered=recovered, notified=notified, repairable=workflow.expect == "success")
@@ -92,8 +92,8 @@ def judge(status: WorkflowStatus, *, recovered: bool, notified: bool | None, rep
 @contextmanager
 def receiver(cluster: Cluster) -> Iterator[tuple[str, Callable[[], bool]]]:
     """Runs a pod that logs HTTP requests. Yields a URL of it, and a function that tells whether it was requested."""
-    from pytest_k8sha.tenancy import escape_pods
-    from pytest_k8sha.tenancy.network import probe_pods
+    from pytest_k8sha.rules.tenancy import escape_pods
+    from pytest_k8sha.rules.tenancy.network import probe_pods
 
     if missing := cluster.capabilities.missing(["nodes:real"]):
         raise NotEvaluated(f"the receiver of the workflow's notification {missing[0]}")

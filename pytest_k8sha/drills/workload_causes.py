@@ -5,11 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.cluster_verbs import failures
-from pytest_k8sha.continuity.drill_record import Cause
-from pytest_k8sha.kube import selectors
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube import selectors
+from pytest_k8sha.clusters.kube.objects import (
     condition,
     controller,
     is_being_deleted,
@@ -19,14 +16,17 @@ from pytest_k8sha.kube.objects import (
     name_of,
     waiting_reason,
 )
-from pytest_k8sha.safety.free_text import redact_text
-from pytest_k8sha.workloads import node_affinity
-from pytest_k8sha.workloads.objects import budget_selects
+from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
+from pytest_k8sha.rules.workloads import node_affinity
+from pytest_k8sha.rules.workloads.objects import budget_selects
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
 
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 NAMES = 3
 """The number of nodes that a message names."""
@@ -124,7 +124,7 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
             return 0, _unschedulable(pod, failure, nodes)
         container = failure.subject.partition(", container ")[2]
         message = f"cannot start: {f'container {container}: ' if container else ''}{failure.message or failure.reason}"
-        command = _commands.command(
+        command = commands.command(
             "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
         )
         logs = f"read `{command}`"

@@ -23,7 +23,7 @@ def activate(config: pytest.Config) -> Session:
     session = sessions.of(config)
     if session is not None:
         return session
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core.errors import K8shaError
     from pytest_k8sha.plugin import provision, registration
 
     try:
@@ -41,8 +41,8 @@ def serve(config: pytest.Config) -> None:
     folder = Path(config.stash.get(MEETING, "-"))
     if not folder.is_dir() or (folder / "run").exists():
         return
-    from pytest_k8sha import _files
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core import files
+    from pytest_k8sha.core.errors import K8shaError
 
     register(config, folder)
     session = activate(config)
@@ -53,6 +53,6 @@ def serve(config: pytest.Config) -> None:
     except K8shaError as error:
         path = f"!{error}"
     except pytest.exit.Exception as error:
-        _files.write(folder / "run", f"!{error.msg}")
+        files.write(folder / "run", f"!{error.msg}")
         raise
-    _files.write(folder / "run", path)
+    files.write(folder / "run", path)

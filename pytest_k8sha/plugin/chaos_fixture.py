@@ -9,23 +9,23 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.chaos import files
-from pytest_k8sha.chaos.abort import Abort
-from pytest_k8sha.chaos.runner import Trial
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.probes.objective import Objective
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos import files
+from pytest_k8sha.faults.chaos.abort import Abort
+from pytest_k8sha.faults.chaos.runner import Trial
+from pytest_k8sha.faults.probes.objective import Objective
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from contextlib import AbstractContextManager
     from pathlib import Path
 
-    from pytest_k8sha.chaos.engines.registry import Engines
-    from pytest_k8sha.chaos.experiment import Experiment, Report
-    from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engines.registry import Engines
+    from pytest_k8sha.faults.chaos.experiment import Experiment, Report
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.rules.judge import Judge
 
 KEYS = ("objective", "abort")
 
@@ -71,7 +71,7 @@ def _resolve_path(item: Any, name: str) -> Path:
 class Chaos:
     """The experiments of a test: ``chaos.run(probe)``, or ``with chaos.running() as live:`` for a single one.
 
-    They come from the marker's files, or from specs that the test builds (`pytest_k8sha.chaos.spec.order`,
+    They come from the marker's files, or from specs that the test builds (`pytest_k8sha.faults.chaos.spec.order`,
     `pytest_k8sha.systems.chaos_mesh.build`).
     """
 
@@ -93,7 +93,7 @@ class Chaos:
         and checks the probe against its objective.
 
         With ``--k8sha-chaos-control`` the same requests are first sent without a fault, and the results are compared.
-        Raises the errors of `pytest_k8sha.chaos.experiment.Experiment.running`.
+        Raises the errors of `pytest_k8sha.faults.chaos.experiment.Experiment.running`.
         """
         self._validate_probe(probe)
         self._trial.orders = self._selected(orders)

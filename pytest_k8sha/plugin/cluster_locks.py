@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.model import Impact
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.twin_checks import twins
 

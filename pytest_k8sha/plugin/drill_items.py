@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.drills import files
 from pytest_k8sha.drills.conclusion import describe
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.model import Impact, Verdict
 from pytest_k8sha.plugin import session as sessions
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
     import pytest

@@ -6,8 +6,8 @@ import textwrap
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._text import one_line, printable
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import one_line, printable
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -6,29 +6,29 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.cluster_verbs.images import replaced
-from pytest_k8sha.cluster_verbs.sources import read
-from pytest_k8sha.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.spec import ClusterOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import LABEL_RUN, Impact, ObjectRef, Verdict, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.spec import ClusterOrder
+from pytest_k8sha.clusters.verbs.images import replaced
+from pytest_k8sha.clusters.verbs.sources import read
+from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Verdict, nonce
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.tenancy import diagnostics
+from pytest_k8sha.rules.tenancy import diagnostics
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     import pytest
 
-    from pytest_k8sha.cluster_verbs.sources import Source
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.sources import Source
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.target import Target
     from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.target import Target
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -140,7 +140,7 @@ class Applier:
 def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Probe]:
     """Returns `pytest_k8sha.availability` with the run's journal and a sample file next to the record. In a test that
     uses the fixture `chaos`, the marker's objective is the default."""
-    from pytest_k8sha.probes.availability import availability
+    from pytest_k8sha.faults.probes.availability import availability
 
     def start(target: str | Target, **options: Any) -> Probe:
         folder = session.options.out or (session.options.record.parent if session.options.record else None)

@@ -10,22 +10,22 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.engines import FederationEngine
-    from pytest_k8sha.cluster_comparison.federation import Plan as FederationPlan
-    from pytest_k8sha.cluster_comparison.overview import Overview
-    from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.model import Run
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.core.model import Run
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan as FederationPlan
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.plugin.chaos_fixture import Chaos
     from pytest_k8sha.plugin.fixture_helpers import Applier, Diagnostics
     from pytest_k8sha.plugin.options import Options
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.tenancy.guests.model import Guest
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 
 @pytest.fixture(scope="session")
@@ -43,7 +43,7 @@ def _k8sha_target(request: pytest.FixtureRequest, _k8sha: Session) -> str:
         return str(name)
     if len(_k8sha.names) == 1:
         return _k8sha.names[0]
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     raise UsageError(
         "a test that requests `cluster` by getfixturevalue cannot run on several clusters",
@@ -88,7 +88,7 @@ def federation_plan(_k8sha: Session) -> FederationPlan:
 @pytest.fixture(scope="session")
 def federation_engine(_k8sha: Session, fleet: Fleet) -> FederationEngine:
     """The engine of the federation plan, which applies objects to every cluster of the fleet."""
-    from pytest_k8sha.cluster_comparison.hub import HubEngine
+    from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine
 
     engine = _k8sha.engines[_k8sha.federation.engine](fleet)
     if isinstance(engine, HubEngine):
@@ -99,9 +99,9 @@ def federation_engine(_k8sha: Session, fleet: Fleet) -> FederationEngine:
 @pytest.fixture(scope="session")
 def failover(_k8sha: Session, fleet: Fleet, tmp_path_factory: pytest.TempPathFactory) -> DrillEnvironment:
     """The environment of the failover plan (see `k8sha schema failover`). ``failover.mechanism.switch("west")`` moves
-    the service, and `pytest_k8sha.failover.scenarios.scenarios` tests that under traffic."""
-    from pytest_k8sha.errors import NotEvaluated
-    from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
+    the service, and `pytest_k8sha.disaster_recovery.failover.scenarios.scenarios` tests that under traffic."""
+    from pytest_k8sha.core.errors import NotEvaluated
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 
     if _k8sha.failover_plan is None:
         raise NotEvaluated(
@@ -141,7 +141,7 @@ def tenant(tenants: list[Tenant]) -> Tenant:
 def neighbour(tenants: list[Tenant]) -> Tenant:
     """The second tenant of this cluster."""
     if len(tenants) < 2:
-        from pytest_k8sha.errors import NotEvaluated
+        from pytest_k8sha.core.errors import NotEvaluated
 
         raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")
     return tenants[1]
@@ -152,7 +152,7 @@ def guests(_k8sha: Session, cluster: Cluster) -> list[Guest]:
     """The tenants of this cluster that have their own API server; see docs/virtual-clusters.md."""
     if declared := _k8sha.guests(cluster):
         return declared
-    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.core.errors import NotEvaluated
 
     raise NotEvaluated("no tenant is a guest cluster", remedy="declare one in the fleet file")
 
@@ -166,7 +166,7 @@ def restore_plan(_k8sha: Session, cluster: Cluster) -> Plan:
 @pytest.fixture(scope="session")
 def private_folder(_k8sha: Session, cluster: Cluster) -> Path:
     """A folder (0700) for sensitive files, such as a snapshot with all Secrets. It is deleted after the run."""
-    from pytest_k8sha.model import nonce
+    from pytest_k8sha.core.model import nonce
 
     folder = _k8sha.folder.private / nonce(cluster.name)
     folder.mkdir(mode=0o700)
@@ -230,7 +230,7 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
 
 @pytest.fixture(scope="session")
 def eventually() -> Callable[..., Any]:
-    """``eventually(probe, timeout=30)``: calls ``probe`` until it returns something true (see `pytest_k8sha._wait`)."""
-    from pytest_k8sha._wait import eventually as wait
+    """``eventually(probe, timeout=30)``: calls ``probe`` until it returns something true (see `core.wait`)."""
+    from pytest_k8sha.core.wait import eventually as wait
 
     return wait

@@ -9,43 +9,43 @@ import pytest
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.chaos.engines.registry import Engines
-    from pytest_k8sha.cluster_comparison.engines import Make
-    from pytest_k8sha.databases.base import Plug
-    from pytest_k8sha.databases.operators import DatabaseOperator
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.providers.base import Provider
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.clusters.providers.base import Provider
+    from pytest_k8sha.disaster_recovery.databases.base import Plug
+    from pytest_k8sha.disaster_recovery.databases.operators import DatabaseOperator
+    from pytest_k8sha.disaster_recovery.multicluster.engines import Make
+    from pytest_k8sha.faults.chaos.engines.registry import Engines
+    from pytest_k8sha.rules.tenancy.tenant import TenancyModel
     from pytest_k8sha.suites.availability.ingress_controllers import Finder
     from pytest_k8sha.suites.availability.storage import Storage
-    from pytest_k8sha.tenancy.tenant import TenancyModel
 
 
 @pytest.hookspec
 def pytest_k8sha_providers(config: pytest.Config) -> Sequence[Provider]:  # type: ignore[empty-body]
-    """Return additional cluster providers (see `pytest_k8sha.providers.base.Provider`)."""
+    """Return additional cluster providers (see `pytest_k8sha.clusters.providers.base.Provider`)."""
 
 
 @pytest.hookspec
 def pytest_k8sha_tenancy_models(config: pytest.Config) -> Sequence[TenancyModel]:  # type: ignore[empty-body]
-    """Return additional tenancy models (see `pytest_k8sha.tenancy.models.base.TenancyModel`)."""
+    """Return additional tenancy models (see `pytest_k8sha.rules.tenancy.models.base.TenancyModel`)."""
 
 
 @pytest.hookspec
 def pytest_k8sha_federation_engines(config: pytest.Config) -> Sequence[Make]:  # type: ignore[empty-body]
-    """Return additional classes like `pytest_k8sha.cluster_comparison.engines.FederationEngine`. Each is called with
-    the clusters of the fleet, by name."""
+    """Return additional classes like `pytest_k8sha.disaster_recovery.multicluster.engines.FederationEngine`. Each is
+    called with the clusters of the fleet, by name."""
 
 
 @pytest.hookspec
 def pytest_k8sha_chaos_engines(config: pytest.Config) -> Engines:  # type: ignore[empty-body]
-    """Return additional fault engines (see `pytest_k8sha.chaos.engine.ChaosEngine`), keyed by the API group of their
-    objects, such as ``litmuschaos.io``. Each is a callable that takes the cluster."""
+    """Return additional fault engines (see `pytest_k8sha.faults.chaos.engine.ChaosEngine`), keyed by the API group of
+    their objects, such as ``litmuschaos.io``. Each is a callable that takes the cluster."""
 
 
 @pytest.hookspec
 def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOperator | Plug]:  # type: ignore[empty-body]
     """Return callables that find additional stateful systems, such as databases:
-    `pytest_k8sha.databases.base`."""
+    `pytest_k8sha.disaster_recovery.databases.base`."""
 
 
 @pytest.hookspec

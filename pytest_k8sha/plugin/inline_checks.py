@@ -13,27 +13,27 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import ID_PATTERN, SUITES, CheckSpec, spec_of
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.system_checks import INDEX_FILE, third_party_checks
-from pytest_k8sha.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
-from pytest_k8sha.fleet.resilience_verbs import DATABASE_CHECKS
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin import twin_checks
 from pytest_k8sha.plugin.failure_text import compose
 from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
 from pytest_k8sha.plugin.item_state import Needs, judge_of
 from pytest_k8sha.plugin.verdicts import demand_of_cluster, unfit_for
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, spec_of
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.system_checks import INDEX_FILE, third_party_checks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     import pytest
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.model import Finding
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import Finding
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import CheckSpec, spec_of
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.model import Impact
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.catalogue import CheckSpec, spec_of
+from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -7,12 +7,11 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.providers.base import ClusterState
 
 MAX_LOG_BYTES = 256 * 1024
 """The bytes that are kept from the end of one log."""
@@ -23,7 +22,7 @@ MAX_CLUSTER_BYTES = 16 * 1024 * 1024
 def keep(session: Session) -> None:
     """Writes ``logs/CLUSTER/`` below ``--k8sha-out`` for each cluster that the run created, with secrets redacted. A
     failure becomes a note: this never raises, and changes no verdict."""
-    from pytest_k8sha.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.base import ClusterState
 
     if session.options.out is None or not session.folder.fleet_file.exists():
         return
@@ -58,6 +57,3 @@ def _write(session: Session, state: ClusterState, folder: Path) -> int:
         left -= len(text)
         count += 1
     return count
-
-
-keep_earlier_names(__name__)

@@ -18,8 +18,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_sessionfinish(session: pytest.Session) -> None:
     """Records a cluster that has stopped responding as not checked. Unlike an inconclusive check, that is reported
     every night, and resolves no finding."""
-    from pytest_k8sha.errors import ApiError, RequestError
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core.errors import ApiError, RequestError
+    from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.plugin import session as sessions
 
     run, results = sessions.of(session.config), session.config.pluginmanager.get_plugin("k8sha-results")

@@ -12,9 +12,9 @@ if TYPE_CHECKING:
 
     import pytest
 
-    from pytest_k8sha.model import Impact
-    from pytest_k8sha.tenancy.prices import Prices
-    from pytest_k8sha.tenancy.usage import Thresholds
+    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.rules.tenancy.prices import Prices
+    from pytest_k8sha.rules.tenancy.usage import Thresholds
     from pytest_k8sha.whatif.selection import WhatIf
 
 MARKERS = (
@@ -249,22 +249,22 @@ class Options:
         """The thresholds of `--k8sha-quota`."""
         from fractions import Fraction
 
-        from pytest_k8sha.tenancy.usage import Thresholds
+        from pytest_k8sha.rules.tenancy.usage import Thresholds
 
         return Thresholds(*(Fraction(str(percent)) / 100 for percent in self.quota))
 
     @property
     def prices(self) -> Prices | None:
         """The parsed price file. Raises `FileProblems`."""
-        from pytest_k8sha.tenancy import prices
+        from pytest_k8sha.rules.tenancy import prices
 
         return prices.read(self.price_file) if self.price_file else None
 
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
-        """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.errors.UsageError`."""
-        from pytest_k8sha.errors import UsageError
-        from pytest_k8sha.model import Impact
+        """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
+        from pytest_k8sha.core.errors import UsageError
+        from pytest_k8sha.core.model import Impact
         from pytest_k8sha.suites.availability.control_plane_thresholds import read as read_goals
         from pytest_k8sha.whatif.selection import registries
 
@@ -312,8 +312,8 @@ class Options:
 
 
 def _label_keys(keys: list[str]) -> tuple[str, ...]:
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.model import LABEL_KEY
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.model import LABEL_KEY
 
     for key in keys:
         if not LABEL_KEY.fullmatch(key):
@@ -324,7 +324,7 @@ def _label_keys(keys: list[str]) -> tuple[str, ...]:
 
 
 def _choice(name: str, value: str, allowed: tuple[str, ...]) -> str:
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     if value not in allowed:
         raise UsageError(f"unknown value of {name}", value=value, allowed=allowed)
@@ -332,7 +332,7 @@ def _choice(name: str, value: str, allowed: tuple[str, ...]) -> str:
 
 
 def _number(name: str, value: str | float, least: float, most: float) -> float:
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     try:
         number = float(value)
@@ -345,7 +345,7 @@ def _number(name: str, value: str | float, least: float, most: float) -> float:
 
 def _percentages(name: str, value: str) -> tuple[float, float]:
     """Parses two ascending percentages."""
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     if not value:
         return QUOTA

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import spec_of
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.capabilities import check_words
+from pytest_k8sha.clusters.capabilities import check_words
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.plugin.activation import activate
 from pytest_k8sha.plugin.item_state import needs_of
-from pytest_k8sha.tenancy.models.base import check_promises
+from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.tenancy.models.base import check_promises
 
 TARGET = "_k8sha_target"
 

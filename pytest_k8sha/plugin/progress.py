@@ -6,8 +6,8 @@ import threading
 from contextlib import contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._text import printable
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.text import printable
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,7 +32,7 @@ class Progress:
         self._quiet = config.option.verbose <= -2
         self._lock = threading.Lock()
         self._depth = 0
-        self._since: _clock.Deadline | None = None
+        self._since: clock.Deadline | None = None
         self._last = ""
 
     def __call__(self, text: str) -> None:
@@ -48,7 +48,7 @@ class Progress:
             self._depth += 1
             outer = self._depth == 1
             if outer:
-                self._since, self._last = _clock.Deadline(PATIENCE), activity
+                self._since, self._last = clock.Deadline(PATIENCE), activity
         timer = threading.Timer(PATIENCE, self._late) if outer else None
         if timer:
             timer.daemon = True

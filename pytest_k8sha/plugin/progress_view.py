@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Mapping, Sequence
@@ -58,7 +58,7 @@ class ProgressView:
         """A file descriptor for the standard output, duplicated before pytest began to capture it."""
         self._rows: dict[tuple[str, str], Row] = {}
         self._weight = self._weight_done = 0.0
-        self._clock = _clock.Deadline(0)
+        self._clock = clock.Deadline(0)
         self._worst: tuple[int, str] = (-1, "")
         self._message = ""
         self._printed, self._due = 0, PAUSES[0]

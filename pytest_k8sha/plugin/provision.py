@@ -11,30 +11,30 @@ from typing import TYPE_CHECKING, Any
 
 from filelock import FileLock
 
-from pytest_k8sha import _commands
-from pytest_k8sha._wait import at_once
-from pytest_k8sha.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, TransportError
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.fleet.provisioner import LOCK_DEADLINE, ClusterProvisioner
-from pytest_k8sha.fleet.recover import settle, sweep
-from pytest_k8sha.fleet.spec import FleetSpec, TenantOrder
-from pytest_k8sha.kube import connection, manifests
-from pytest_k8sha.model import Impact, nonce
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.kube import connection, manifests
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
+from pytest_k8sha.clusters.provisioner import LOCK_DEADLINE, ClusterProvisioner
+from pytest_k8sha.clusters.recover import settle, sweep
+from pytest_k8sha.clusters.spec import FleetSpec, TenantOrder
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, TransportError
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.plugin import logs, teams
 from pytest_k8sha.plugin.readiness import Readiness
 from pytest_k8sha.plugin.session import PROBE_IMAGE
-from pytest_k8sha.providers.base import STATE_FILE, ClusterState
-from pytest_k8sha.settings import bundled
 from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.run import RunFolder
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.tenancy.models.registry import Models
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 
 REACH = 20.0
@@ -197,7 +197,7 @@ def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
             session.models.create(cluster, tenant)
             ready.tenants.append(tenant.model_dump(mode="json"))
         if ready.tenants:
-            from pytest_k8sha.tenancy import unmapped
+            from pytest_k8sha.rules.tenancy import unmapped
 
             ready.notes = unmapped.notes(cluster, order.tenants)
             for note in ready.notes:
@@ -212,8 +212,8 @@ def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
 
 def _apply(cluster: Cluster, paths: Iterable[Path]) -> None:
     """Applies the fleet file's manifests. If they use the probe image, it is made available on every node."""
-    from pytest_k8sha.tenancy.escape_pods import ensure_image
-    from pytest_k8sha.tenancy.network.probe_pods import image_of
+    from pytest_k8sha.rules.tenancy.escape_pods import ensure_image
+    from pytest_k8sha.rules.tenancy.network.probe_pods import image_of
 
     image = image_of(cluster)
     objects = manifests.load(paths, {PROBE_IMAGE: image})
@@ -261,7 +261,7 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
 
 
 def _proposed(session: Session, cluster: Cluster) -> dict[str, Any]:
-    from pytest_k8sha.tenancy import unmapped
+    from pytest_k8sha.rules.tenancy import unmapped
 
     try:
         orders, note = unmapped.proposed(cluster)
@@ -311,7 +311,7 @@ def dismiss(session: Session, *, failed: bool, patient: bool = True) -> bool:
                 try:
                     provisioner.drop(name)
                 except (K8shaError, OSError) as error:
-                    session.leave(f"cluster {name}", name, error, _commands.command("k8sha down {}", name))
+                    session.leave(f"cluster {name}", name, error, commands.command("k8sha down {}", name))
     return len(session.leftovers) == remaining and not terminating
 
 

@@ -6,11 +6,11 @@ import json
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.fleet.capabilities import Capabilities
+from pytest_k8sha.clusters.capabilities import Capabilities
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.run import RunFolder
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.run import RunFolder
 
 
 @dataclass
@@ -27,7 +27,7 @@ class Readiness:
     tenants: list[dict[str, Any]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     teams: dict[str, Any] = field(default_factory=dict)
-    """The fields of `pytest_k8sha.tenancy.team_labels.Teams`."""
+    """The fields of `pytest_k8sha.rules.tenancy.team_labels.Teams`."""
 
     @staticmethod
     def file(name: str) -> str:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha import _signals
-from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.core import signals
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.test_namespaces import TestNamespaces
 from pytest_k8sha.plugin.twin_checks import TwinChecks
@@ -62,9 +62,9 @@ class Signals:
 
     def __init__(self, session: Session) -> None:
         self.session = session
-        self._interruption = _signals.Interruption(quiet=session.role == "worker", repeats=True)
+        self._interruption = signals.Interruption(quiet=session.role == "worker", repeats=True)
         with suppress(ValueError):  # not the main thread: only that one can handle signals
-            self._interruption.heed(signal.SIGINT, *_signals.ENDS)
+            self._interruption.heed(signal.SIGINT, *signals.ENDS)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logfinish(self) -> None:

@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import __version__, _clock
-from pytest_k8sha.checks.system_checks import omitted
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.model import Verdict
+from pytest_k8sha import __version__
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import Busy, Record, damage_warning, files, salt
 from pytest_k8sha.plugin.failure_text import Body
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
-from pytest_k8sha.safety.hash_chain import Busy, Record, damage_warning, files, salt
+from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -52,7 +53,7 @@ class Results:
         """Whether a test ran or was skipped on purpose by its author, which pytest treats as success."""
         self._described: set[str] = set()
         self._uids: dict[str, str] = {}
-        self._clock = _clock.Deadline(0)
+        self._clock = clock.Deadline(0)
 
     @property
     def path(self) -> Path | None:
@@ -192,7 +193,7 @@ class Results:
     def _open(self) -> Record | None:
         if self._record is None and not self.problem:
             session, config = self.session, self.session.config
-            self._clock = _clock.Deadline(0)
+            self._clock = clock.Deadline(0)
             try:
                 path = self.path or session.folder.path / "record.jsonl"
                 self._record = Record(path, session.folder.run)

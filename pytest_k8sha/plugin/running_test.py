@@ -7,21 +7,21 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.cluster_verbs.verbs import START
-from pytest_k8sha.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, UsageError
-from pytest_k8sha.fleet.resilience_verbs import DATABASE_CHECKS
-from pytest_k8sha.model import Impact
+from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_custom, is_workload
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
-from pytest_k8sha.service_tests.applied_workloads import await_ready, is_custom, is_workload
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.resilience_verbs import FaultInjector, TrafficSpec, Users
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.resilience_verbs import FaultInjector, TrafficSpec, Users
+    from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.service_tests.traffic import Traffic
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -83,8 +83,8 @@ class ClusterInTest:
 
     @contextmanager
     def _traffic(self, spec: TrafficSpec) -> Iterator[Users]:
+        from pytest_k8sha.faults.service_tests.traffic import Traffic
         from pytest_k8sha.plugin.fixture_helpers import prober
-        from pytest_k8sha.service_tests.traffic import Traffic
 
         traffic, request = Traffic(self.cluster, spec), self._request
         with traffic.running(prober(self.session, request), judge_of(request.node), self._namespaces) as users:
@@ -99,7 +99,7 @@ class ClusterInTest:
 
     @contextmanager
     def _faults(self, verb: str) -> Iterator[FaultInjector]:
-        from pytest_k8sha.service_tests.faults import WorkloadFaults
+        from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
         self._permit(verb, Impact.DISRUPT)
         try:

@@ -9,32 +9,31 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import pytest
 
-from pytest_k8sha import _files
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import FileProblem, FileProblems, Inconclusive, K8shaError, UsageError
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import FleetSpec, from_file, from_options
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import FleetSpec, from_file, from_options
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive, K8shaError, UsageError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.plugin.options import Options
-from pytest_k8sha.settings import Settings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.chaos.engines.registry import Engines
-    from pytest_k8sha.cluster_comparison.engines import Make
-    from pytest_k8sha.cluster_comparison.federation import Plan as FederationPlan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.safety.redact import Redactor
+    from pytest_k8sha.core.safety.secret_values import OutputMask
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.disaster_recovery.multicluster.engines import Make
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan as FederationPlan
+    from pytest_k8sha.faults.chaos.engines.registry import Engines
     from pytest_k8sha.plugin.progress import Progress
     from pytest_k8sha.plugin.readiness import Readiness
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.safety.redact import Redactor
-    from pytest_k8sha.safety.secret_values import OutputMask
-    from pytest_k8sha.tenancy.guests.model import Guest
-    from pytest_k8sha.tenancy.models.registry import Models
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.models.registry import Models
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 KEY = pytest.StashKey["Session"]()
 
@@ -100,7 +99,7 @@ class Session:
 
     @cached_property
     def registry(self) -> Registry:
-        from pytest_k8sha.providers.registry import Registry
+        from pytest_k8sha.clusters.providers.registry import Registry
 
         hook_results = self.config.hook.pytest_k8sha_providers(config=self.config)
         extra = [provider for hook_result in hook_results for provider in hook_result]
@@ -108,7 +107,7 @@ class Session:
 
     @cached_property
     def models(self) -> Models:
-        from pytest_k8sha.tenancy.models.registry import Models
+        from pytest_k8sha.rules.tenancy.models.registry import Models
 
         hook_results = self.config.hook.pytest_k8sha_tenancy_models(config=self.config)
         return Models([model for hook_result in hook_results for model in hook_result])
@@ -116,7 +115,7 @@ class Session:
     @cached_property
     def engines(self) -> dict[str, Make]:
         """The federation engines by name."""
-        from pytest_k8sha.cluster_comparison.engines import known
+        from pytest_k8sha.disaster_recovery.multicluster.engines import known
 
         hook_results = self.config.hook.pytest_k8sha_federation_engines(config=self.config)
         return known(make for hook_result in hook_results for make in hook_result)
@@ -124,7 +123,7 @@ class Session:
     @cached_property
     def federation(self) -> FederationPlan:
         """The federation plan, or an empty plan if no file is given. Raises `FileProblems`."""
-        from pytest_k8sha.cluster_comparison import federation
+        from pytest_k8sha.disaster_recovery.multicluster import federation
 
         path = self.options.federation
         return federation.load(path, self.names, self.engines) if path else federation.Plan()
@@ -148,8 +147,8 @@ class Session:
 
     def validate(self) -> None:
         """Validates all user input. Raises `UsageError` with the errors of all files at once."""
-        from pytest_k8sha.kube import kubeconfig, manifests
-        from pytest_k8sha.safety import hash_chain
+        from pytest_k8sha.clusters.kube import kubeconfig, manifests
+        from pytest_k8sha.core.safety import hash_chain
 
         problems: list[FileProblem] = []
         unknown: list[UsageError] = []
@@ -166,8 +165,8 @@ class Session:
                 raise UsageError(f"cluster {name}: {error}") from error
             restore_plan = order.restore or self.options.restore
             if restore_plan:
-                from pytest_k8sha.backup import plan
-                from pytest_k8sha.continuity import bia
+                from pytest_k8sha.disaster_recovery.backup import plan
+                from pytest_k8sha.disaster_recovery.continuity import bia
 
                 try:
                     impact = plan.load(restore_plan).bia
@@ -192,14 +191,14 @@ class Session:
             except FileProblems as error:
                 problems += error.problems
         if self.options.monitoring:
-            from pytest_k8sha.monitoring import plan as monitoring_plan
+            from pytest_k8sha.disaster_recovery.monitoring import plan as monitoring_plan
 
             try:
                 monitoring_plan.load(self.options.monitoring, self.spec.clusters)
             except FileProblems as error:
                 problems += error.problems
         if self.failover_plan:
-            from pytest_k8sha.failover.plan import load
+            from pytest_k8sha.disaster_recovery.failover.plan import load
 
             try:
                 # A single cluster cannot fail over; the plan may be meant for other runs.
@@ -258,7 +257,7 @@ class Session:
 
     @cached_property
     def _redactor(self) -> Redactor:
-        from pytest_k8sha.safety.redact import Redactor
+        from pytest_k8sha.core.safety.redact import Redactor
 
         return Redactor()
 
@@ -277,7 +276,7 @@ class Session:
     def output_mask(self) -> Callable[[str], str]:
         """Returns a function like `redact` for the output of tests and programs. It also masks every Secret value seen
         so far."""
-        from pytest_k8sha.safety.secret_values import OutputMask
+        from pytest_k8sha.core.safety.secret_values import OutputMask
 
         if not self.begun:
             return self.redact
@@ -312,7 +311,7 @@ class Session:
 
     def restore_plan(self, cluster: Cluster) -> Plan:
         """Returns a cluster's restore plan: from the fleet file, else from the option, else an empty plan."""
-        from pytest_k8sha.backup.plan import Plan, load
+        from pytest_k8sha.disaster_recovery.backup.plan import Plan, load
 
         path = self.fleet.orders[cluster.name].restore or self.options.restore
         return load(Path(path)) if path else Plan()
@@ -327,7 +326,7 @@ class Session:
 
     def guests(self, cluster: Cluster) -> list[Guest]:
         """Returns the declared tenants that have their own API server. Sends no request."""
-        from pytest_k8sha.tenancy.guests.model import Guest
+        from pytest_k8sha.rules.tenancy.guests.model import Guest
 
         declared = self.tenants(cluster) if self.readiness(cluster.name).tenants else []
         return [tenant for tenant in declared if isinstance(tenant, Guest)]
@@ -372,7 +371,7 @@ class Session:
         except K8shaError:
             return  # its state is unknown
         if ended:
-            _files.write(path, f"cluster {name} stopped while the tests ran; its provider reports it as gone")
+            files.write(path, f"cluster {name} stopped while the tests ran; its provider reports it as gone")
 
     def _death_marker(self, name: str) -> Path:
         return self.folder.path / f"dead-{name}"
@@ -383,7 +382,4 @@ class Session:
 
     def save(self, name: str, data: Mapping[str, Any]) -> None:
         """Atomically stores data for the other processes of the run."""
-        _files.write(self.folder.path / name, json.dumps(data))
-
-
-keep_earlier_names(__name__)
+        files.write(self.folder.path / name, json.dumps(data))

@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.errors import K8shaError, NotEvaluated, UsageError
-from pytest_k8sha.model import PLATFORM, Impact
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.model import PLATFORM, Impact
 from pytest_k8sha.plugin.item_state import ROOT, case_of
 from pytest_k8sha.plugin.readiness import Readiness
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.fleet.spec import TenantOrder
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.clusters.spec import TenantOrder
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.tenancy.team_labels import Teams
+    from pytest_k8sha.rules.tenancy.team_labels import Teams
 
 _OBJECT = re.compile(r"([A-Z]\w+) ([a-z0-9-]+/[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
 _WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
@@ -39,7 +39,7 @@ _API_VERSIONS = {
 def discover(session: Session, cluster: Cluster, orders: Sequence[TenantOrder], ready: Readiness) -> None:
     """Adds the team of each namespace to the facts of a cluster. It lists the namespaces, and never raises."""
     from pytest_k8sha.reports.owners import PROBLEM_FACT, TEAMS_FACT
-    from pytest_k8sha.tenancy import team_labels, unmapped
+    from pytest_k8sha.rules.tenancy import team_labels, unmapped
 
     tenants = {name: tenant["name"] for tenant in ready.tenants for name in tenant["namespaces"] or [tenant["name"]]}
     try:
@@ -55,7 +55,7 @@ def validate(session: Session, fleet: Fleet) -> None:
     """Ends the run before its first check if no cluster has a selected team or namespace."""
     from pytest_k8sha.reports import owners, teams
     from pytest_k8sha.reports.model import Selection
-    from pytest_k8sha.tenancy.team_labels import Teams
+    from pytest_k8sha.rules.tenancy.team_labels import Teams
 
     facts = {name: Readiness.load(session.folder, name).facts for name in session.names}
     clusters = [owners.Owners.of(of_cluster) for of_cluster in facts.values()]
@@ -77,7 +77,7 @@ def validate(session: Session, fleet: Fleet) -> None:
 
 
 def _teams(session: Session, cluster: Cluster) -> Teams:
-    from pytest_k8sha.tenancy.team_labels import Teams
+    from pytest_k8sha.rules.tenancy.team_labels import Teams
 
     return Teams(**session.readiness(cluster.name).teams)
 

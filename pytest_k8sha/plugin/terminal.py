@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._text import one_line
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import one_line
 from pytest_k8sha.plugin.failure_text import Body
 
 if TYPE_CHECKING:
@@ -75,7 +74,7 @@ class Terminal:
         if results.nothing_evaluated:
             closing.append("no check was evaluated, so nothing is proved; the exit code is 5")
         if self.session.kept and self.session.staying:
-            command = _commands.command("k8sha down {}", list(self.session.kept))
+            command = commands.command("k8sha down {}", list(self.session.kept))
             closing.append(f"kept: {' '.join(self.session.kept)}; delete with `{command}`")
         closing += [
             f"{label}: {path}" for label, path in (("report", results.report), ("record", results.path)) if path
@@ -133,6 +132,3 @@ def _markup(verdict: Verdict) -> dict[str, bool]:
             return {"yellow": True}
         case _:
             return {}
-
-
-keep_earlier_names(__name__)

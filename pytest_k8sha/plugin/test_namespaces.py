@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.running_test import ClusterInTest
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.service_tests.traffic import Traffic
 
 
 class TestNamespaces:

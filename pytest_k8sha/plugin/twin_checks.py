@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.model import Impact
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.suites.twin import allowed_checks
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
 
-    from pytest_k8sha.checks.judge import Judge
     from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.twin.evaluation import Evaluation
 
 _EVALUATION: pytest.StashKey[Evaluation] = pytest.StashKey()

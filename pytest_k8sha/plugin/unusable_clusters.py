@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:

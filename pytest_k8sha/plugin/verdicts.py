@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._text import printable
-from pytest_k8sha.checks.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
-from pytest_k8sha.errors import (
+from pytest_k8sha.clusters.capabilities import remedy
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import (
     ImpactRefused,
     Inconclusive,
     K8shaError,
@@ -21,19 +20,20 @@ from pytest_k8sha.errors import (
     WaitFailed,
     WaitTimeout,
 )
-from pytest_k8sha.fleet.capabilities import remedy
-from pytest_k8sha.model import Impact, Verdict
+from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.safety.json_values import plain
+from pytest_k8sha.core.text import printable
 from pytest_k8sha.plugin import teams, twin_checks
 from pytest_k8sha.plugin.failure_text import Body, compose
 from pytest_k8sha.plugin.item_state import Case, Needs, case_of, renew
 from pytest_k8sha.plugin.masking import mask_report, mask_result
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, demand
-from pytest_k8sha.safety.json_values import plain
+from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
 
-    from pytest_k8sha.kube.retries import Retries
+    from pytest_k8sha.clusters.kube.retries import Retries
     from pytest_k8sha.plugin.session import Session
 
 PASSED_KEPT = 50
@@ -64,7 +64,7 @@ class Verdicts:
         case = case_of(item)
         if case is None:
             return
-        case.started = _clock.wall().isoformat(timespec="milliseconds")
+        case.started = clock.wall().isoformat(timespec="milliseconds")
         if case.cluster or case.everywhere:
             self._evaluable(case)
 

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha import _wait
+from pytest_k8sha.core import wait
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.progress import PATIENCE
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from pytest_k8sha._clock import Deadline
+    from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.plugin.session import Session
 
 
@@ -38,8 +38,8 @@ class Waits:
                 line = f"{check} waits up to {deadline.seconds:.0f} s for: {condition}"
                 self.session.progress.say(self.session.output_mask()(line))
 
-        token = _wait.LISTENER.set(show)
+        token = wait.LISTENER.set(show)
         try:
             return (yield)
         finally:
-            _wait.LISTENER.reset(token)
+            wait.LISTENER.reset(token)

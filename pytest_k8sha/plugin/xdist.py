@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.plugin.xdist_files import INPUT, MEETING, collected
 
 if TYPE_CHECKING:
@@ -56,7 +55,7 @@ class Worker:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        from pytest_k8sha import _files
+        from pytest_k8sha.core import files
         from pytest_k8sha.plugin.item_state import case_of
         from pytest_k8sha.plugin.verdicts import unfit_for
 
@@ -73,7 +72,7 @@ class Worker:
             }
             for case in cases
         }
-        _files.write(folder / "cases.json", json.dumps(described))
+        files.write(folder / "cases.json", json.dumps(described))
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self) -> None:
@@ -117,6 +116,3 @@ class Controller:
             (folder / name).unlink(missing_ok=True)
         if folder.is_dir():
             folder.rmdir()
-
-
-keep_earlier_names(__name__)

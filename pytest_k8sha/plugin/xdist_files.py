@@ -22,10 +22,10 @@ def register(config: pytest.Config, folder: Path) -> None:
     """Lets `k8sha recover` remove the shared folder if the controller is killed."""
     from contextlib import ExitStack
 
-    from pytest_k8sha import _temporary
+    from pytest_k8sha.core import temporary
 
     stack = ExitStack()
-    stack.enter_context(_temporary.registered(folder))
+    stack.enter_context(temporary.registered(folder))
     config.add_cleanup(stack.close)
 
 
@@ -38,8 +38,8 @@ def collected(config: pytest.Config) -> dict[str, dict[str, Any]]:
 
 def run_folder(config: pytest.Config) -> Path:
     """In a worker: waits until the controller has created the fleet, and returns the run's folder."""
-    from pytest_k8sha._wait import eventually
-    from pytest_k8sha.errors import Inconclusive
+    from pytest_k8sha.core.errors import Inconclusive
+    from pytest_k8sha.core.wait import eventually
 
     rendezvous = config.workerinput.get(INPUT)  # type: ignore[attr-defined]
     if not rendezvous:

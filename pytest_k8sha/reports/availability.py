@@ -14,7 +14,7 @@ from pytest_k8sha.reports.timeline_svg import Picture, draw
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.model import Verdict
+    from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.reports.model import Result
 
 SUITE = "availability"

@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, match, offenders
 from pytest_k8sha.reports.model import severity_rank, together

@@ -15,25 +15,25 @@ from typing import TYPE_CHECKING, Any
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markdown_it import MarkdownIt
 
-from pytest_k8sha._text import one_line
-from pytest_k8sha.continuity import calendar, proof, readiness, review
-from pytest_k8sha.continuity.entries import duration_text
-from pytest_k8sha.continuity.history import outcome
-from pytest_k8sha.continuity.incidents import SPANS
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.json_values import plain
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.text import one_line
+from pytest_k8sha.disaster_recovery.continuity import calendar, proof, readiness, review
+from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
+from pytest_k8sha.disaster_recovery.continuity.history import outcome
+from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS
 from pytest_k8sha.reports import labels, pdf
-from pytest_k8sha.safety.json_values import plain
-from pytest_k8sha.safety.redact import Redactor
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from datetime import date
 
-    from pytest_k8sha.continuity.drill_record import DrillResult, Objective
-    from pytest_k8sha.continuity.files import Files
-    from pytest_k8sha.continuity.history import History
-    from pytest_k8sha.continuity.improvements import Improvement
-    from pytest_k8sha.continuity.incidents import Incident
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective
+    from pytest_k8sha.disaster_recovery.continuity.files import Files
+    from pytest_k8sha.disaster_recovery.continuity.history import History
+    from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement
+    from pytest_k8sha.disaster_recovery.continuity.incidents import Incident
 
 TEMPLATES = Path(__file__).parent / "templates" / "continuity"
 

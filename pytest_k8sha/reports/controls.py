@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import AnyUrl, Field
 
-from pytest_k8sha._plan_file import Part
-from pytest_k8sha._yaml import models
+from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.yaml_io import models
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.continuity.drill_record import DrillResult
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
 
 BUNDLED = Path(__file__).with_name("controls.yaml")
 

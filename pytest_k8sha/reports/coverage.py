@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import PLATFORM, Verdict
+from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import stable
 

@@ -8,20 +8,20 @@ from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import raw_lines
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports import controls, copies, html, labels
 from pytest_k8sha.reports.merge import merge, recorded_result
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
-from pytest_k8sha.safety.hash_chain import raw_lines
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from datetime import datetime
     from pathlib import Path
 
-    from pytest_k8sha.continuity.drill_record import DrillResult, Event, Objective, Step
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Event, Objective, Step
 
 MILESTONES = ("fault", "alarm", "decision", "service back", "data complete")
 OBJECTIVE_ROWS, EVENT_ROWS, STEP_ROWS = 6, 10, 14

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Annotated
 
 from pydantic import BeforeValidator, Field, ValidationInfo, field_validator
 
-from pytest_k8sha import _clock
-from pytest_k8sha._plan_file import Date, Part
-from pytest_k8sha._yaml import models
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.plan_file import Date, Part
+from pytest_k8sha.core.yaml_io import models
 from pytest_k8sha.reports import legacy_findings, narrowing
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import (
@@ -167,7 +167,7 @@ def rule_for(offender: Offender, model: ReportModel, *, until: date, reason: str
 
 def apply(model: ReportModel, rules: list[Rule], path: str = "", today: date | None = None) -> Exceptions:
     """Marks the accepted findings of a model. Call it before reading anything else from the model."""
-    today = today or _clock.wall().date()
+    today = today or clock.wall().date()
     outcome = Exceptions(path)
     foreign, uids = foreign_clusters(model), {cluster.name: cluster.uids for cluster in model.clusters}
     applicable = [rule for rule in rules if not rule.uid or uids.get(rule.cluster) == (rule.uid,)]

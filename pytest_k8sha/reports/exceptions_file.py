@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _files, _limits, _yaml
-from pytest_k8sha._yaml import encoding
-from pytest_k8sha.continuity import documents
-from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.core import files, limits, yaml_io
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.yaml_io import encoding
+from pytest_k8sha.disaster_recovery.continuity import documents
 from pytest_k8sha.reports.exceptions import Rule, read
 
 if TYPE_CHECKING:
@@ -24,12 +24,12 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
     Raises `FileProblems`, without writing, if the file is invalid, and `EnvironmentFailure` if it cannot be written.
     """
     existing = read(path) if path.exists() else []
-    original = _limits.read_bytes(path) if path.exists() else HEAD.encode()
+    original = limits.read_bytes(path) if path.exists() else HEAD.encode()
     source = encoding.decoded(original)
     newline = match[0] if (match := re.search(r"\r\n?|\n", source)) else "\n"
     source = re.sub(r"\r\n?", "\n", source)
     before, text, after = source.partition(documents.parse(path, source)[0].text)  # empty documents may surround it
-    yaml = _yaml.round_trip(text)
+    yaml = yaml_io.round_trip(text)
     document = yaml.load(text)
     if document["exceptions"] is None:
         document["exceptions"] = []
@@ -44,10 +44,10 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
             entries[position].update(
                 {name: data[name] for name in ("code", "targets", "reason", "owner", "until") if name in data}
             )
-    result = (before + _yaml.dumped(yaml, document) + after).replace("\n", newline)
+    result = (before + yaml_io.dumped(yaml, document) + after).replace("\n", newline)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
-        _files.write(path.resolve(), encoding.encoded_like(result, original), mode=mode)
+        files.write(path.resolve(), encoding.encoded_like(result, original), mode=mode)
     except OSError as error:
         raise EnvironmentFailure(f"the exceptions cannot be written: {error.strerror}", value=str(path)) from error

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 from xml.etree import ElementTree as ET
 
-from pytest_k8sha import _files
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.lint_engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.findings import foreign_clusters, of_result, offenders
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.threshold import is_open, unproved
+from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -38,7 +38,7 @@ def write(model: ReportModel, *, sarif: Path | None, junit: Path | None, new: Co
     for path, text in contents.items():
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
-            _files.write(path, text, mode=0o644)
+            files.write(path, text, mode=0o644)
         except OSError as error:
             raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
 

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import TypeAdapter
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.model import Result
 
 if TYPE_CHECKING:
-    from pytest_k8sha.safety.hash_chain import Line
+    from pytest_k8sha.core.safety.hash_chain import Line
 
 _RESULT = TypeAdapter(Result)
 

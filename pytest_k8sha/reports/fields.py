@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from pydantic import AfterValidator, BeforeValidator, Field
 from pydantic_core import core_schema
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
     from pydantic import GetCoreSchemaHandler

@@ -9,13 +9,13 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.judge import CONTROL
-from pytest_k8sha.fix import Fix  # noqa: TC001 - pydantic reads the annotation
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies, legacy_findings, narrowing
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import Finding
 from pytest_k8sha.reports.teams import namespace_of
+from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator

@@ -7,15 +7,15 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha._text import one_line, printable
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports import copies, fix_text
 from pytest_k8sha.reports.screen import wrap
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from pytest_k8sha.fix import Change
+    from pytest_k8sha.core.fix import Change
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem
 
@@ -43,7 +43,7 @@ class Target:
 
     @property
     def kubectl(self) -> str:
-        return _commands.command("kubectl {}", _commands.options(kubeconfig=self.kubeconfig, context=self.context))
+        return commands.command("kubectl {}", commands.options(kubeconfig=self.kubeconfig, context=self.context))
 
     def command(self, change: Change) -> str:
         """Returns the command for a change, with the options that select this cluster."""
@@ -201,7 +201,7 @@ def _script(target: Target, steps: Iterable[Step]) -> Iterator[str]:
     if target.uid:
         message = one_line(f"nothing was changed: kubectl is not connected to the cluster {target.name}")
         yield f"uid=$({target.kubectl} get namespace kube-system -o 'jsonpath={{.metadata.uid}}')"
-        yield f'[ "$uid" = {_commands.quote(target.uid)} ] || {{ echo {_commands.quote(message)} >&2; exit 1; }}'
+        yield f'[ "$uid" = {commands.quote(target.uid)} ] || {{ echo {commands.quote(message)} >&2; exit 1; }}'
     for step in steps:
         yield ""
         yield from step_lines(step)

@@ -7,32 +7,32 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha import _commands
-from pytest_k8sha.providers.twin.placeholders import PLACEHOLDER
-from pytest_k8sha.safety.redact import MASK
+from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.safety.redact import MASK
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fix import Change, Fix
+    from pytest_k8sha.core.fix import Change, Fix
 
 
 def command(change: Change, *, kubeconfig: str = "", context: str = "") -> str:
     """Returns one line for a POSIX shell that makes the change, and touches no other object."""
-    options = _commands.options(kubeconfig=kubeconfig, context=context)
+    options = commands.options(kubeconfig=kubeconfig, context=context)
     if change.action == "create":
-        return _pipe(change.body, _commands.command("kubectl {} create -f -", options))
-    line = _commands.command("kubectl {}", options)
+        return _pipe(change.body, commands.command("kubectl {} create -f -", options))
+    line = commands.command("kubectl {}", options)
     if change.namespace:
-        line = _commands.command("kubectl {} -n {}", options, change.namespace)
-    patch = f" {_commands.command('--type {} -p {}', change.patch_type, _json(change.body))}"
+        line = commands.command("kubectl {} -n {}", options, change.namespace)
+    patch = f" {commands.command('--type {} -p {}', change.patch_type, _json(change.body))}"
     patch = patch if change.action == "patch" else ""
     if not change.name.isprintable():  # JSON can express every name, unlike an argument
         reference = {"apiVersion": change.api_version, "kind": change.kind, "metadata": {"name": change.name}}
-        return _pipe(reference, f"{line} {_commands.command('{} -f -', change.action)}{patch}")
+        return _pipe(reference, f"{line} {commands.command('{} -f -', change.action)}{patch}")
     group, _, version = change.api_version.rpartition("/")
     resource = f"{change.kind.lower()}.{version}.{group}" if group else change.kind.lower()
     # Not `-- NAME`: an option that the user appends, such as --dry-run=server, would then be read as another name.
     template = "{} {} {}" if change.name[:1].isalnum() else "{} {}/{}"
-    return f"{line} {_commands.command(template, change.action, resource, change.name)}{patch}"
+    return f"{line} {commands.command(template, change.action, resource, change.name)}{patch}"
 
 
 def _json(data: object) -> str:
@@ -40,7 +40,7 @@ def _json(data: object) -> str:
 
 
 def _pipe(data: object, line: str) -> str:
-    return f"printf %s {_commands.quote(_json(data))} | {line}"
+    return f"printf %s {commands.quote(_json(data))} | {line}"
 
 
 def as_yaml(change: Change) -> str:

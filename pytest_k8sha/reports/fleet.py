@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison.cluster_status import VERBS
-from pytest_k8sha.cluster_comparison.table import COLUMNS, FRAME, NAME, RIGHTS
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import VERBS
+from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import missing_rights
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.screen import cut, wrap
@@ -42,7 +42,7 @@ def unreliable(model: ReportModel) -> list[str]:
     reasons = []
     if damaged := [digest.path for digest in model.digests if digest.problems]:
         rest = f" and {len(damaged) - 1} more" if damaged[1:] else ""
-        command = _commands.command("k8sha verify {}", damaged[0])
+        command = commands.command("k8sha verify {}", damaged[0])
         reasons.append(f"the record was changed or is incomplete ({command}{rest})")
     if model.crashed or model.interrupted:
         reasons.append("the run was interrupted" if model.interrupted else "the run did not finish")

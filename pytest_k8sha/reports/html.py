@@ -16,10 +16,11 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import __version__, _clock, _commands, _files
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.model import Verdict
+from pytest_k8sha import __version__
+from pytest_k8sha.core import clock, commands, files
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.reports import copies, labels, skipped
 from pytest_k8sha.reports.availability import section
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
@@ -34,7 +35,6 @@ from pytest_k8sha.reports.todo_view import TEXT_LIMIT, todo_view
 from pytest_k8sha.reports.todo_view import cut as cut
 from pytest_k8sha.reports.usage import usages
 from pytest_k8sha.reports.whatif import answer, heat_map
-from pytest_k8sha.settings import Settings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -155,7 +155,7 @@ def render(model: ReportModel, comparison: Comparison | None = None, exceptions:
         script=Markup(script),  # noqa: S704
         style_hash=_csp_hash(style),
         script_hash=_csp_hash(script),
-        made=_clock.wall(),
+        made=clock.wall(),
         version=__version__,
     )  # fmt: skip
 
@@ -192,7 +192,7 @@ def write(page: str, out: Path) -> Path:
     path = out / "index.html"
     try:
         out.mkdir(parents=True, exist_ok=True)
-        _files.write(path, page, mode=0o644)
+        files.write(path, page, mode=0o644)
     except OSError as error:
         raise EnvironmentFailure(f"the report cannot be written: {error.strerror}", value=str(path)) from error
     return path
@@ -224,7 +224,7 @@ def _environment() -> Environment:
         V=Verdict, verdicts=list(WORST_FIRST), severities=SEVERITIES, meaning=labels.MEANING, advice=labels.advice,
         plural=labels.plural, judged=labels.judged,
         first_seen=labels.first_seen, bar=_bar, rank=severity_rank, together=together,
-        interval=interval, called=called, measured=measured, copy_notice=copies.notice, command=_commands.command,
+        interval=interval, called=called, measured=measured, copy_notice=copies.notice, command=commands.command,
     )  # fmt: skip
     return env
 
@@ -372,6 +372,3 @@ def _cell(results: list[Result]) -> Cell:
     if verdict is not Verdict.NOT_EVALUATED and any(result.on_copy for result in matching):
         note = f"{note} on a copy".strip()
     return Cell(verdict, len(results), note)
-
-
-keep_earlier_names(__name__)

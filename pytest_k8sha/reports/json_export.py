@@ -16,7 +16,7 @@ from pytest_k8sha.reports.summary import worst
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.fix import Fix
+    from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ReportModel, Result, Totals

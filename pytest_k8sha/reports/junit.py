@@ -9,9 +9,9 @@ from html import escape
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from pytest_k8sha import _commands, _limits
-from pytest_k8sha.errors import FileProblem, FileProblems
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import commands, limits
+from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.labels import plural
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class Case:
 def read(path: Path) -> list[Case]:
     """The tests of a file that `pytest --junitxml` wrote. Raises `FileProblems`."""
     try:
-        root = ET.fromstring(_limits.read_bytes(path))  # noqa: S314 - expat expands no entity from outside
+        root = ET.fromstring(limits.read_bytes(path))  # noqa: S314 - expat expands no entity from outside
     except OSError as error:
         message = f"cannot be read ({error.strerror}): pytest writes it with --junitxml, unless it ends before any test"
         raise FileProblems([FileProblem(str(path), 0, "", message)]) from error
@@ -119,4 +119,4 @@ def code_block(text: str) -> str:
 def _line(text: str) -> str:
     """Returns the text as one short line of HTML. An empty line would end the HTML block, and resume Markdown."""
     line = " ".join(text.split())
-    return escape(line if len(line) <= _LONGEST_LINE else f"{_commands.truncate(line, _LONGEST_LINE)}…")
+    return escape(line if len(line) <= _LONGEST_LINE else f"{commands.truncate(line, _LONGEST_LINE)}…")

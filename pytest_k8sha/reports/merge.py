@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import TypeAdapter
 
-from pytest_k8sha.checks.system_checks import omitted
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import KINDS, Reader
 from pytest_k8sha.reports import copies, owners, teams
 from pytest_k8sha.reports.failed_drills import FailedDrills
 from pytest_k8sha.reports.model import (
@@ -29,13 +29,13 @@ from pytest_k8sha.reports.model import (
     RunView,
     Teardown,
 )
-from pytest_k8sha.safety.hash_chain import KINDS, Reader
+from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
-    from pytest_k8sha.safety.hash_chain import Line, RecordFile
+    from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
 
 _RESULT, _RUN, _TEARDOWN = TypeAdapter(Result), TypeAdapter(RunView), TypeAdapter(Teardown)
 

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
-from pytest_k8sha import model
-from pytest_k8sha.errors import LOG
-from pytest_k8sha.fix import Fix  # noqa: TC001 - pydantic reads the annotation
-from pytest_k8sha.model import Severity, Verdict
+from pytest_k8sha.core import model
+from pytest_k8sha.core.errors import LOG
+from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
+from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.reports.fields import Count, Counts, Else, Number, RecordedVerdict, Size, Words
 from pytest_k8sha.reports.selection import Selection as Selection
 from pytest_k8sha.reports.totals import Totals as Totals

@@ -13,7 +13,7 @@ from functools import lru_cache
 from itertools import product
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.model import ALL_NAMESPACES
+from pytest_k8sha.core.model import ALL_NAMESPACES
 from pytest_k8sha.reports import legacy_findings
 
 if TYPE_CHECKING:

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.model import PLATFORM, UNASSIGNED, Verdict
+from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.model import Finding
+    from pytest_k8sha.core.model import Finding
 
 F = TypeVar("F", bound="Finding")
 

@@ -7,8 +7,8 @@ import re
 import shutil
 from pathlib import Path
 
-from pytest_k8sha import _files, _process, _temporary
-from pytest_k8sha.errors import EnvironmentFailure, ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core import files, processes, temporary
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, ProgramUnavailable
 
 BROWSERS = (
     "chromium",
@@ -58,13 +58,13 @@ def render(page: str, *, timeout: float = 180) -> bytes:
     """Converts HTML to PDF. Its ``@page`` rule sets the paper size. Raises `ProgramUnavailable` or `ProgramFailed`."""
     program = browser()
     sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
-    with _temporary.folder() as folder:
+    with temporary.folder() as folder:
         source, target = Path(folder, "page.html"), Path(folder, "page.pdf")
         source.write_text(_PREAMBLE + page, "utf-8")
         files = [f"--user-data-dir={folder}/profile", f"--print-to-pdf={target}", source.as_uri()]
         # Chromium creates a socket below TMPDIR, for which an absolute path may be too long.
         argv, env = [str(Path(program).absolute()), *_FLAGS, *sandbox, *files], os.environ | {"TMPDIR": "."}
-        completed = _process.run(argv, timeout=timeout, env=env, cwd=folder, whole=True, die_with_parent=True)
+        completed = processes.run(argv, timeout=timeout, env=env, cwd=folder, whole=True, die_with_parent=True)
         document = target.read_bytes() if target.exists() else b""
     if not document.rstrip().endswith(b"%%EOF"):
         raise ProgramFailed(
@@ -78,7 +78,7 @@ def write(page: str, path: Path) -> Path:
     """Writes the PDF of an HTML text atomically. Raises `EnvironmentFailure`."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _files.write(path, render(page), mode=0o644)
+        files.write(path, render(page), mode=0o644)
     except OSError as error:
         raise EnvironmentFailure(f"the PDF cannot be written: {error.strerror}", value=str(path)) from error
     return path

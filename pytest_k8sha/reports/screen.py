@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 from unicodedata import east_asian_width
 
-from pytest_k8sha import _commands
-from pytest_k8sha._text import one_line, printable
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.text import one_line, printable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -51,7 +51,7 @@ def cut(text: str, limit: int, suffix: str = "") -> str:
         length = room - 1
         while _width(text[:length]) >= room:
             length -= 1
-        text = f"{_commands.truncate(text, length).rstrip()}…"
+        text = f"{commands.truncate(text, length).rstrip()}…"
     return text + suffix
 
 
@@ -70,16 +70,16 @@ def wrap(text: str, first: str = "", *, limit: int | None = None, suffix: str = 
         suffix = if_cut or suffix
         kept = (room - _width(suffix)) // scale - 1
         if kept < 20:  # the suffix gets a line of its own
-            lines = [*lines[: limit - 1], f"{_commands.truncate(lines[limit - 1], room // scale - 1)}…", ""]
+            lines = [*lines[: limit - 1], f"{commands.truncate(lines[limit - 1], room // scale - 1)}…", ""]
         else:
-            lines = [*lines[: limit - 1], f"{_commands.truncate(lines[limit - 1], kept).rstrip()}…"]
+            lines = [*lines[: limit - 1], f"{commands.truncate(lines[limit - 1], kept).rstrip()}…"]
     lines[-1] = (lines[-1] + suffix).strip()
     return [printable((indent if number else first) + line) for number, line in enumerate(lines)]
 
 
 def _lines(text: str, width: int) -> list[str]:
     """Wraps text. A command in backticks stays on one line, even if it is wider, so that it can be copied."""
-    joined = _commands.replace_spaces(text, "\0")
+    joined = commands.replace_spaces(text, "\0")
     lines = []
     for line in textwrap.wrap(joined, width, break_on_hyphens=False, break_long_words=joined == text):
         lines += [line.replace("\0", " ")] if "\0" in line else textwrap.wrap(line, width, break_on_hyphens=False)

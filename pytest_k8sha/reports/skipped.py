@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha._text import one_line
-from pytest_k8sha.checks.judge import passed_reason, skipped_subjects
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.rules.judge import passed_reason, skipped_subjects
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
@@ -44,4 +44,4 @@ def _line(result: Result) -> str:
 
 def _cut(text: str) -> str:
     line = one_line(text)
-    return line if len(line) <= WIDTH else f"{_commands.truncate(line, WIDTH)}…"
+    return line if len(line) <= WIDTH else f"{commands.truncate(line, WIDTH)}…"

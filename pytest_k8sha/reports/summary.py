@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.reports import copies, missing_rights, skipped
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.labels import first_seen, headline, judged, listed, plural, unjudged_critical
 from pytest_k8sha.reports.model import severity_rank
-from pytest_k8sha.safety.hash_chain import damage_warning
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -9,12 +9,12 @@ from enum import Enum, auto
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import PLATFORM, UNASSIGNED, Verdict
+from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import Finding
 from pytest_k8sha.reports.owners import NAME, namespace_of
 from pytest_k8sha.reports.whatif import rows as whatif
+from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
@@ -73,7 +73,7 @@ class Scope:
         return frozenset((namespaces | (self.owners.names - {PLATFORM, UNASSIGNED})) - self.own_names)
 
     def _is_shared(self, namespace: str) -> bool:
-        from pytest_k8sha.workloads.namespaces import is_system
+        from pytest_k8sha.rules.workloads.namespaces import is_system
 
         return is_system(namespace) or self.owners.is_temporary(namespace)
 

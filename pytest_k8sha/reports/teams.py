@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.model import PLATFORM, Verdict
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports.model import ClusterView, Finding, Selection
 from pytest_k8sha.reports.owners import TEAMS_FACT, by_cluster
 from pytest_k8sha.reports.owners import namespace_of as namespace_of

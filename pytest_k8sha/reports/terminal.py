@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha._text import one_line
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import copies, fix_text, gaps, missing_rights, summary
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.fix_plan import Target, can_be_printed
@@ -50,7 +50,7 @@ def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:
         is_only_record = record.is_file() and list(record.parent.glob("record*.jsonl")) == [record]
         paths.append(_short(record.parent if is_only_record else record))
     arguments = [] if paths == [str(DEFAULT_RUN)] else [f"--record={path}" for path in paths]
-    text = _commands.join([*arguments, *options])
+    text = commands.join([*arguments, *options])
     return f" {text if len(text) <= 100 and can_be_printed(text) else '--record=RUN'}".rstrip()
 
 
@@ -125,18 +125,24 @@ class Overview:
         objects = [problem for item in items for problem in item.problems]
         patches = sum(problem.fix is not None for problem in objects)
         heading = f"{plural(len(items), 'thing')} to do for {plural(len(objects), 'problem')}, most urgent first"
-        commands = f"{f'all {len(objects):,} problems' if objects[1:] else 'details'}: k8sha findings{self.arguments}"
-        footer = [commands]
+        shown_commands = (
+            f"{f'all {len(objects):,} problems' if objects[1:] else 'details'}: k8sha findings{self.arguments}"
+        )
+        footer = [shown_commands]
         if patches:
             fixes = f"{plural(patches, 'patch', 'patches')}: k8sha fix{self.arguments}"
-            footer = [f"{commands}    {fixes}"] if rows([f"{commands}    {fixes}"]) == 1 else [commands, fixes]
+            footer = (
+                [f"{shown_commands}    {fixes}"]
+                if rows([f"{shown_commands}    {fixes}"]) == 1
+                else [shown_commands, fixes]
+            )
         yield Part([(_ESSENTIAL, [f"{heading}:"]), (_EXPLANATIONS, ["", f"{heading}:"])])
         previous: Part | None = None
         for number, item in enumerate(items[:limit], 1):
             starts_group = number == 1 or items[number - 2].consequence != item.consequence
             previous = self._entry(number, item, [item.consequence.label.upper()] if starts_group else [], previous)
             yield previous
-        yield Part([(_ESSENTIAL, [commands]), (_EXPLANATIONS, footer)])
+        yield Part([(_ESSENTIAL, [shown_commands]), (_EXPLANATIONS, footer)])
 
     def _entry(self, number: int, item: TodoItem, heading: list[str], previous: Part | None) -> Part:
         title, label = item.title, f" [{reference(item)}]"
@@ -158,25 +164,29 @@ class Overview:
 
     def _fix(self, item: TodoItem) -> list[str]:
         """Returns the commands for the first problem of an entry if they are short, and otherwise its remedy."""
-        fix_command = _commands.command("k8sha fix {}", reference(item)) + self.arguments
+        fix_command = commands.command("k8sha fix {}", reference(item)) + self.arguments
         problem, count = item.problems[0], len(item.problems)
         if problem.fix:
             target = Target.of(self.model, problem.cluster)
             if warnings := fix_text.warnings(problem.fix):
                 text = f"fix: {problem.fix.summary} {warnings[0]}."
                 return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
-            commands = [_INDENT + target.command(change) for change in problem.fix.changes]
+            shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]
             scope = f"fix for 1 of {count}" if count > 1 else "fix"
             text = f"{scope} on {problem.cluster or 'no specific cluster'}: {problem.fix.summary}"
             description = wrap(text, _INDENT, suffix=f" All: {fix_command}" if count > 1 else "")
             # The summary states the side effects, so a command is shown only with all of it.
-            if len(description) <= 3 and rows(commands) <= COMMAND_ROWS and all(map(can_be_printed, commands)):
-                return [*description, *commands]
+            if (
+                len(description) <= 3
+                and rows(shown_commands) <= COMMAND_ROWS
+                and all(map(can_be_printed, shown_commands))
+            ):
+                return [*description, *shown_commands]
         if any(problem.fix for problem in item.problems):
             return wrap(f"fix: {item.remedy}", _INDENT, limit=2, suffix=f" (patch: {fix_command})")
         if not item.remedy:
             return []
-        explain = f" ({_commands.command('k8sha explain {}', reference(item))}{self.arguments})"
+        explain = f" ({commands.command('k8sha explain {}', reference(item))}{self.arguments})"
         return wrap(f"fix: {item.remedy}", _INDENT, limit=2, if_cut=explain)
 
     def caveats(self, inconclusive_rows: int = 3) -> Iterator[Part]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.fleet.capabilities import UNKNOWN
-from pytest_k8sha.model import Severity, Verdict
+from pytest_k8sha.clusters.capabilities import UNKNOWN
+from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.labels import plural

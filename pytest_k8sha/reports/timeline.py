@@ -6,7 +6,6 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, AliasPath, BaseModel, Field
 
-from pytest_k8sha._moved import keep_earlier_names
 from pytest_k8sha.reports.fields import Count, Counts, Else, Finite, Number, Pair, RecordedVerdict, Size, Text
 
 COLUMNS = 2000
@@ -141,6 +140,3 @@ def _short(value: float) -> str:
     if not value or abs(value) >= 100:
         return f"{value:.0f}"
     return f"{value:.{2 if abs(value) >= 1 else 3}f}".rstrip("0").rstrip(".")
-
-
-keep_earlier_names(__name__)

@@ -10,7 +10,7 @@ import json
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha import _commands
+from pytest_k8sha.core import commands
 from pytest_k8sha.reports import fix_text
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import plural
@@ -45,7 +45,7 @@ def cut(text: object, limit: int = TEXT_LIMIT) -> str:
     full = str(text)
     if len(full) <= limit:
         return full
-    start = _commands.truncate(full, limit)
+    start = commands.truncate(full, limit)
     short = f"{start}… ({len(full) - len(start):,} characters more in the record)"
     return min(full, short, key=len)  # the note may be longer than the text that it replaces
 

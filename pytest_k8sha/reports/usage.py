@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
 
 QUOTAS, COSTS = "use of quotas", "cost"
-"""The names of the tables in the record (`pytest_k8sha.tenancy.usage` writes them)."""
+"""The names of the tables in the record (`pytest_k8sha.rules.tenancy.usage` writes them)."""
 
 BARS_SHOWN = 200
 """The maximum number of bars per result, fullest first."""

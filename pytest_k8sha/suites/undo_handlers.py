@@ -1,4 +1,4 @@
-"""The handlers for faults that API requests alone cannot undo, for `pytest_k8sha.fleet.recover`."""
+"""The handlers for faults that API requests alone cannot undo, for `pytest_k8sha.clusters.recover`."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import EnvironmentFailure, RequestError, UsageError
-from pytest_k8sha.fleet import undo_names
-from pytest_k8sha.fleet.undo import UNDO_HANDLERS, OutOfClusterUndo
-from pytest_k8sha.fleet.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES, MARK, PATCH, TABLES
+from pytest_k8sha.clusters import undo_names
+from pytest_k8sha.clusters.undo import UNDO_HANDLERS, OutOfClusterUndo
+from pytest_k8sha.clusters.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES, MARK, PATCH, TABLES
+from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.undo import Way, Ways
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.undo import Way, Ways
 
 # Each handler imports what it needs when it is called: few journals have one.
 
@@ -35,19 +35,19 @@ def _remove_init_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
 
 
 def _drop_tables(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.databases.pod_database import drop_journalled_tables
+    from pytest_k8sha.disaster_recovery.databases.pod_database import drop_journalled_tables
 
     drop_journalled_tables(cluster, undo)
 
 
 def _restart_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.chaos.stopped_containers import restart
+    from pytest_k8sha.faults.chaos.stopped_containers import restart
 
     restart(cluster, undo)
 
 
 def _remove_out_of_service_taint(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.chaos.out_of_service import remove_taint
+    from pytest_k8sha.faults.chaos.out_of_service import remove_taint
 
     remove_taint(cluster, undo)
 
@@ -55,7 +55,7 @@ def _remove_out_of_service_taint(cluster: Cluster, undo: Mapping[str, Any]) -> N
 def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     """Runs a command in the pods with these labels, one after the other, until it succeeds in one. Without a pod there
     is nothing left to undo."""
-    from pytest_k8sha.kube.execute import execute
+    from pytest_k8sha.clusters.kube.execute import execute
 
     namespace, problems = undo["namespace"], []
     for pod in cluster.resource("v1", "Pod").list(namespace, labels=undo["labels"]):
@@ -75,32 +75,32 @@ def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
 
 
 def _run_action(undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.failover.mechanisms.commands import perform
+    from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import perform
 
     perform(undo["action"], timeout=_TIMEOUT, folder=Path(undo["folder"]))
 
 
 def _fail_back(undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.failover.scenarios.environment import home
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import home
 
     home(Path(undo["plan"]))
 
 
 def _fail_back_in_cluster(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     """Fails back when the failover mechanism is an object in this cluster."""
-    from pytest_k8sha.failover.scenarios.environment import home
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import home
 
     home(Path(undo["plan"]), {cluster.name: cluster})
 
 
 def _delete_ledger(undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.failover.scenarios.traffic import forget
+    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import forget
 
     forget(undo["url"], _TIMEOUT)
 
 
 def _delete_guest_object(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.tenancy.guests.session import delete_object
+    from pytest_k8sha.rules.tenancy.guests.session import delete_object
 
     delete_object(cluster, undo)
 

@@ -1,11 +1,11 @@
 """Constants of earlier releases whose entries now come from extension points. Only their old names import this."""
 
+from pytest_k8sha.rules.workloads import container_shutdown, node_lifecycle
+from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS
+from pytest_k8sha.rules.workloads.operators import WORKLOAD_OPERATORS
 from pytest_k8sha.systems.aks.managed_services import AKS
 from pytest_k8sha.systems.eks.managed_services import EKS
 from pytest_k8sha.systems.gke.managed_services import GKE
-from pytest_k8sha.workloads import container_shutdown, node_lifecycle
-from pytest_k8sha.workloads.ingresses import INGRESS_CONTROLLERS
-from pytest_k8sha.workloads.operators import WORKLOAD_OPERATORS
 
 DRAINS = container_shutdown.drain_commands()
 FIELDS = {kind: paths for operator in WORKLOAD_OPERATORS for kind, paths in operator.fields.items()}

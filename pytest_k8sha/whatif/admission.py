@@ -9,20 +9,20 @@ from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.objects import labels_of, owner_of, value_at
-from pytest_k8sha.kube.selectors import covers
-from pytest_k8sha.providers.twin import policies
+from pytest_k8sha.clusters.kube.objects import labels_of, owner_of, value_at
+from pytest_k8sha.clusters.kube.selectors import covers
+from pytest_k8sha.clusters.providers.twin import policies
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules.workloads import admission_requests, pod_quotas, pod_references
+from pytest_k8sha.rules.workloads.restarts.placement import DEFAULT_SCHEDULERS
 from pytest_k8sha.whatif import stateful_sets
 from pytest_k8sha.whatif.outcomes import Cause
-from pytest_k8sha.workloads import admission_requests, pod_quotas, pod_references
-from pytest_k8sha.workloads.restarts.placement import DEFAULT_SCHEDULERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _SET_LATER = frozenset({"nodeName", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"})

@@ -6,20 +6,20 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.etcd import Etcd, EtcdAccess
-from pytest_k8sha.kube.objects import group_of, name_of, owner_of
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.local import nodes
-from pytest_k8sha.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
-from pytest_k8sha.providers.local.options import LocalOptions
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.providers.twin import control_plane
-from pytest_k8sha.providers.twin.policies import BINDINGS, POLICIES
-from pytest_k8sha.providers.twin.resources import DEFINITIONS
-from pytest_k8sha.providers.twin.snapshot import remedy_for
-from pytest_k8sha.providers.twin.store import Store
+from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
+from pytest_k8sha.clusters.kube.objects import group_of, name_of, owner_of
+from pytest_k8sha.clusters.providers.local import nodes
+from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.twin import control_plane
+from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
+from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
+from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import stripped_objects
 from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
@@ -27,9 +27,9 @@ from pytest_k8sha.whatif.pod_watch import TIMEOUT
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.providers.base import Faults
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.providers.base import Faults
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.replicas import Source
 
 _REQUIRED = (

@@ -7,19 +7,19 @@ from collections import Counter, defaultdict
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube import quantity
-from pytest_k8sha.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.outcomes import CAPACITY, Shortage
 from pytest_k8sha.whatif.replicas import accepts
-from pytest_k8sha.workloads import pod_resources
-from pytest_k8sha.workloads.model import HOST, ZONE
-from pytest_k8sha.workloads.new_nodes import NewNodes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.outcomes import Outcome
     from pytest_k8sha.whatif.replicas import Replica
     from pytest_k8sha.whatif.rescheduling import Rescheduling

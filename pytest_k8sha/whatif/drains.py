@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.objects import condition, name_of, owner_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.workloads import budgets
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
-from pytest_k8sha.workloads import budgets
-from pytest_k8sha.workloads.objects import subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.outcomes import Scenario
     from pytest_k8sha.whatif.replicas import Replica
     from pytest_k8sha.whatif.rescheduling import Rescheduling

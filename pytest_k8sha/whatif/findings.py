@@ -6,14 +6,14 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.outcomes import Effect, Outcome
 
 _SPARE_NODES = "add nodes that the pods can use, spread over the zones"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import is_ready
+from pytest_k8sha.clusters.kube.objects import is_ready
+from pytest_k8sha.rules.workloads import taints
 from pytest_k8sha.whatif.outcomes import Cause, Outcome
-from pytest_k8sha.workloads import taints
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.outcomes import Scenario

@@ -5,18 +5,18 @@ from __future__ import annotations
 import itertools
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError, Inconclusive
-from pytest_k8sha.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import stripped_objects
 from pytest_k8sha.whatif.pod_watch import TIMEOUT, PodWatch
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
 
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.store import Store
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.store import Store
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _MARKER = "k8sha-marker"

@@ -5,12 +5,12 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.kube.objects import condition, name_of, value_at
-from pytest_k8sha.kube.watch import watch
+from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
+from pytest_k8sha.clusters.kube.watch import watch
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Object, Resource
 
 TIMEOUT = 120.0
 """Seconds to wait for one decision of a control plane component."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     group_of,
     is_being_deleted,
     is_ready,
@@ -18,14 +18,22 @@ from pytest_k8sha.kube.objects import (
     owner_of,
     value_at,
 )
+from pytest_k8sha.rules.workloads import (
+    node_affinity,
+    node_bound_pods,
+    node_roles,
+    operators,
+    owners,
+    taints,
+    unmanaged_pods,
+)
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
-from pytest_k8sha.workloads import node_affinity, node_bound_pods, node_roles, operators, owners, taints, unmanaged_pods
-from pytest_k8sha.workloads.model import ZONE, Inventory, Workload
-from pytest_k8sha.workloads.workload import KINDS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _FARGATE = "fargate-scheduler"
 

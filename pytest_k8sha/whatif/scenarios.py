@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.kube.objects import is_ready, labels_of, name_of
-from pytest_k8sha.model import LABEL_KEY
+from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import LABEL_KEY
+from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.whatif.outcomes import Scenario
-from pytest_k8sha.workloads.model import ZONE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 UNIFORM_POOL_LABELS = (
     "eks.amazonaws.com/nodegroup",

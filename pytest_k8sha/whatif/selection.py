@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

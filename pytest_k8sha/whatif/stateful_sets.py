@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import labels_of, name_of, owner_of, value_at
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, owner_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _SCHEDULING = (
     "affinity", "hostNetwork", "nodeSelector", "overhead", "preemptionPolicy", "priority", "resources", "tolerations",

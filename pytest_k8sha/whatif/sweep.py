@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.providers.local.commands import CONTROLLER_MANAGER
+from pytest_k8sha.clusters.providers.local.commands import CONTROLLER_MANAGER
 from pytest_k8sha.whatif import bare_copy, capacity, losses, preemption
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.drains import Drain
@@ -16,8 +16,8 @@ from pytest_k8sha.whatif.rescheduling import Rescheduling
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable
 
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.outcomes import Outcome, Scenario
 
 

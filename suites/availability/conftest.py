@@ -10,16 +10,16 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.databases.operators import Database
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.suites.availability.ingress_controllers import Finder
     from pytest_k8sha.suites.availability.power_loss import PowerLosses
     from pytest_k8sha.suites.availability.storage import Storage
     from pytest_k8sha.whatif.selection import WhatIf
-    from pytest_k8sha.workloads.model import Inventory
 
 
 @pytest.fixture(scope="session")
@@ -53,9 +53,9 @@ def inventory(cluster: Cluster, namespaces: list[str], _waited_for: dict[str, in
 
     Covers all non-system namespaces, unless ``--k8sha-namespace`` selects others.
     """
-    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.core.errors import NotEvaluated
+    from pytest_k8sha.rules.workloads.inventory import current
     from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES, NO_WORKLOAD
-    from pytest_k8sha.workloads.inventory import current
 
     objects = current(cluster, namespaces, _waited_for)
     if not any(
@@ -115,7 +115,7 @@ def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> 
 @pytest.fixture(scope="session")
 def demands(request: pytest.FixtureRequest) -> Mapping[str, TrialThreshold]:
     """The threshold of each trial, by name: the defaults, overridden by ``--k8sha-objective``."""
-    from pytest_k8sha.probes.traffic_thresholds import read
+    from pytest_k8sha.faults.probes.traffic_thresholds import read
 
     config = request.config
     return read(config.getoption("k8sha_objective") or config.getini("k8sha_objectives"))
@@ -149,7 +149,7 @@ def finders(request: pytest.FixtureRequest) -> list[Finder]:
 @pytest.fixture(scope="session")
 def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
     """What to rehearse on a copy. A copy needs a local control plane, so it is created only on request."""
-    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.whatif.selection import WhatIf
 
     if _k8sha.options.whatif is None and cluster.state.provider != "twin":
@@ -159,7 +159,7 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
 
 @pytest.fixture(scope="session")
 def _copy_binaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> None:  # noqa: ARG001 - it opts in
-    from pytest_k8sha.providers.twin import installation
+    from pytest_k8sha.clusters.providers.twin import installation
 
     with _k8sha.progress.during("installing the control plane for the copy"):
         installation.install(cluster.client.get("/version")["gitVersion"], _k8sha.progress)

@@ -1,8 +1,8 @@
 """PodDisruptionBudgets exist, can be satisfied, and allow evictions. Read-only, except for dry-run evictions."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import budgets, conflicts, updates
 from pytest_k8sha.suites.availability import eviction
-from pytest_k8sha.workloads import budgets, conflicts, updates
 
 test_one_budget_each = include(budgets.check_coverage)  # AVL-PDB-001
 test_budgets_can_be_kept = include(budgets.check_satisfiable)  # AVL-PDB-002

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import rehearsed_changes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.whatif.change.states import Rehearsal
     from pytest_k8sha.whatif.selection import WhatIf

@@ -1,6 +1,6 @@
 """PersistentVolumeClaims are bound, and their data is available to the next pod."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import data_persistence, volume_provisioning
 
 test_claims_are_bound_and_kept = include(volume_provisioning.check_claims)  # AVL-VOL-001

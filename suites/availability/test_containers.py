@@ -1,7 +1,7 @@
 """Pods: probes, shutdown, resources, images. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.workloads import container_probes, container_shutdown, containers
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import container_probes, container_shutdown, containers
 
 test_serving_containers_are_probed = include(container_probes.check_probes)  # AVL-PRB-001
 test_liveness_is_not_readiness = include(container_probes.check_distinct_probes)  # AVL-PRB-002

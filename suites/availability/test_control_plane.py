@@ -1,6 +1,6 @@
 """The control plane: each API server individually, and leader election. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import api_servers, leader_election
 
 test_each_api_server_is_healthy = include(api_servers.check_health)  # AVL-API-001

@@ -1,6 +1,6 @@
 """Images that cannot be pulled. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.workloads import images
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import images
 
 test_images_are_there = include(images.check_image_pulls)  # AVL-IMG-001

@@ -1,8 +1,8 @@
 """Retries and certificates of Ingresses and Gateways. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import ingresses
 from pytest_k8sha.suites.availability import ingress_certificates
-from pytest_k8sha.workloads import ingresses
 
 test_ingresses_try_again = include(ingresses.check_retries)  # AVL-ING-002
 test_ingress_certificates_are_valid = include(ingress_certificates.check_hosts)  # AVL-CRT-002

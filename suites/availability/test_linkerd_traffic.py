@@ -1,6 +1,6 @@
 """The routes of Linkerd."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.systems.linkerd import checks
 
 test_linkerd_routes_have_backends = include(checks.check_traffic)  # AVL-LKD-001

@@ -1,6 +1,6 @@
 """The load balancer in front of the API servers."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import virtual_address
 from pytest_k8sha.systems.haproxy import checks as haproxy
 from pytest_k8sha.systems.keepalived import checks as keepalived

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha import Cluster, Judge
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import control_plane_loss
 from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
 

@@ -1,6 +1,6 @@
 """A service mesh routes as configured, and does not need its control plane for each request."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import mesh_traffic
 from pytest_k8sha.systems.istio import checks as istio
 

@@ -1,6 +1,6 @@
 """The cluster DNS: the placement of its pods, and whether queries succeed when a pod or a node is lost."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import cluster_dns
 
 test_names_are_served_on_two_nodes = include(cluster_dns.judge_places)  # AVL-DNS-001

@@ -1,6 +1,6 @@
 """The network add-on: its settings, its replicas, and what happens when one of them is lost."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import network_replica_loss, network_replicas
 from pytest_k8sha.systems.calico import checks as calico
 from pytest_k8sha.systems.cilium import checks as cilium

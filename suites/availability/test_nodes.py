@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads.model import Inventory  # noqa: TC001 - pytest shows it
 from pytest_k8sha.suites.availability import draining, node_loss, power_loss
-from pytest_k8sha.workloads.model import Inventory  # noqa: TC001 - pytest shows it
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from pytest_k8sha import Cluster, Judge
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.suites.availability.draining import DrainResult
     from pytest_k8sha.suites.availability.node_loss import NodeLossResult

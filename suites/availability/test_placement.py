@@ -1,7 +1,7 @@
 """Replicas: how many, where they are meant to run, and where they run. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.workloads import references, replacements, spread
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import references, replacements, spread
 
 test_more_than_one_replica = include(references.check_two_replicas)  # AVL-WRK-001
 test_three_replicas = include(references.check_three_replicas)  # AVL-WRK-002

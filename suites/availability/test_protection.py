@@ -1,6 +1,6 @@
 """Protection of the control plane: certificates, encryption at rest and the audit log."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import certificates, encryption_and_audit
 
 test_certificates_are_valid = include(certificates.check_certificates)  # AVL-CRT-001

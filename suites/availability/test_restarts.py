@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads.inventory import current
 from pytest_k8sha.suites.availability import restarts as checks
-from pytest_k8sha.workloads.inventory import current
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
-    from pytest_k8sha.workloads.restarts.registries import Registries
+    from pytest_k8sha.rules.workloads.restarts.registries import Registries
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """HorizontalPodAutoscalers scale up under load, and scale down afterwards."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import scaling
 
 test_autoscalers_follow_load = include(scaling.check_autoscaling)  # AVL-HPA-002

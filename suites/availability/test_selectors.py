@@ -1,8 +1,8 @@
 """References to workloads resolve: selectors, autoscalers and headless Services. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import autoscalers, conflicts, references, scale_down, selector_targets
 from pytest_k8sha.suites.availability import ingress_references
-from pytest_k8sha.workloads import autoscalers, conflicts, references, scale_down, selector_targets
 
 test_selectors_find_pods = include(selector_targets.check_selectors)  # AVL-SEL-001
 test_ingresses_lead_to_services = include(ingress_references.check_backends)  # AVL-SEL-002

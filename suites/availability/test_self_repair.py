@@ -1,6 +1,6 @@
 """Self-healing: the cluster recovers from the loss of a leader, a node or a zone."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import leader_election, power_loss
 
 test_a_dead_leader_is_replaced = include(leader_election.check_leader_crash)  # AVL-LDR-002

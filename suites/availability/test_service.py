@@ -1,6 +1,6 @@
 """Baseline availability of the API and of each Service, measured by open-loop probes with no fault injected."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import api_baseline, baseline
 
 test_the_api_takes_reads_and_writes = include(api_baseline.check_reads_and_writes)  # AVL-SLO-001

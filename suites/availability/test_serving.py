@@ -1,6 +1,6 @@
 """Requests succeed while pods are updated, deleted, killed and frozen."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import pod_loss, rolling_update, sessions
 
 test_updates_lose_no_request = include(rolling_update.check_rollout)  # AVL-SRV-001

@@ -1,13 +1,13 @@
 """StatefulSets, databases and storage systems: their current health, and the loss of a leader during writes."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.workloads import stateful_sets
 from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication, storage
 from pytest_k8sha.systems.cloudnativepg import checks as cloudnativepg
 from pytest_k8sha.systems.longhorn import checks as longhorn
 from pytest_k8sha.systems.longhorn import recurring_jobs
 from pytest_k8sha.systems.minio import checks as minio
 from pytest_k8sha.systems.rook import checks as rook
-from pytest_k8sha.workloads import stateful_sets
 
 test_stateful_sets_are_whole = include(stateful_sets.check_health)  # AVL-STS-003
 test_replicas_follow = include(database_replication.check_replication)  # AVL-DBS-001

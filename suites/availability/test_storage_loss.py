@@ -1,6 +1,6 @@
 """Storage keeps acknowledged data available when one of its servers or nodes is lost."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import volume_node_loss
 from pytest_k8sha.systems.minio import server_loss
 

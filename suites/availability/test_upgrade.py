@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import upgrade_readiness
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
 

@@ -1,6 +1,6 @@
 """Admission webhooks: whether they respond, and whether writes continue when a replica is lost."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import admission, webhook_configuration
 
 test_webhooks_outlive_a_node = include(webhook_configuration.check_webhooks)  # AVL-WBH-001

@@ -2,9 +2,9 @@
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.cluster_comparison.overview import Overview
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import endpoints, service_dns
 from pytest_k8sha.systems.mcs_api import checks as multicluster_services
 

@@ -1,6 +1,6 @@
 """Differences between the clusters of a fleet. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import fleet_drift
 
 test_drift = include(fleet_drift.check_drift)  # FLT-DRF-001

@@ -5,12 +5,12 @@ Each fault is injected once; several checks may evaluate its result.
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.failover.plan import Alerts
-from pytest_k8sha.failover.scenarios import cluster_faults, scenarios
-from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-from pytest_k8sha.failover.scenarios.scenarios import Trial
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.disaster_recovery.failover.plan import Alerts
+from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
+from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import Trial
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import service_failover, switchover
 from pytest_k8sha.systems.alertmanager import checks as alerting
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.cluster_comparison.engines import FederationEngine
+from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import federation_trials
 
 

@@ -1,6 +1,6 @@
 """Health of and differences between all clusters of the fleet. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import fleet
 
 test_answers = include(fleet.check_reachable)  # FLT-API-001

@@ -1,6 +1,6 @@
 """A service mesh moves traffic between its clusters."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import mesh_failover
 from pytest_k8sha.systems.istio import failover_checks as istio
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.monitoring import plan
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.disaster_recovery.monitoring import plan
 from pytest_k8sha.plugin.options import Options
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.failover import monitoring as checks
 
 

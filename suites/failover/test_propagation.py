@@ -5,11 +5,11 @@ from collections.abc import Iterator
 import pytest
 
 from pytest_k8sha import Fleet
-from pytest_k8sha.checks.catalogue import include
-from pytest_k8sha.cluster_comparison import propagation
-from pytest_k8sha.cluster_comparison.engines import FederationEngine
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.cluster_comparison.propagation import PropagationResult
+from pytest_k8sha.disaster_recovery.multicluster import propagation
+from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.disaster_recovery.multicluster.propagation import PropagationResult
+from pytest_k8sha.rules.catalogue import include
 
 
 @pytest.fixture(scope="module")

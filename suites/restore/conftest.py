@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha import Cluster, Fleet
-    from pytest_k8sha.backup.plan import EtcdPlan, Plan
+    from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Plan
     from pytest_k8sha.suites.restore.manifests import BackupInspection
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
     from pytest_k8sha.systems.s3.checks import StoredBackups
@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 @pytest.fixture(scope="session")
 def etcd_snapshot(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> ExaminedSnapshot:
     """The snapshot that the plan names, or a new one, after a trial restore outside the cluster."""
-    from pytest_k8sha.errors import NotEvaluated
-    from pytest_k8sha.model import nonce
-    from pytest_k8sha.providers.local.programs import EtcdTools
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.local.programs import EtcdTools
+    from pytest_k8sha.core.errors import NotEvaluated
+    from pytest_k8sha.core.model import nonce
+    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.systems.etcd import restore, snapshot
 
     place = private_folder / nonce("trial")
@@ -51,8 +51,8 @@ def run_drill(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) ->
     member, and the drill for its fault."""
     from contextlib import ExitStack, suppress
 
-    from pytest_k8sha.chaos.lock import ClusterLock
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core.errors import K8shaError
+    from pytest_k8sha.faults.chaos.lock import ClusterLock
     from pytest_k8sha.systems.etcd import restore
 
     lock = ExitStack()
@@ -69,7 +69,7 @@ def etcd_drill(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> It
     """The result of one etcd restore of this cluster, as the plan specifies. All etcd restore checks share it."""
     from contextlib import suppress
 
-    from pytest_k8sha.errors import K8shaError
+    from pytest_k8sha.core.errors import K8shaError
 
     namespace = cluster.create_namespace("k8sha-restore")
     try:
@@ -86,7 +86,7 @@ def etcd_drill(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> It
 @pytest.fixture(scope="session")
 def manifest_backup(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> BackupInspection:
     """The manifest backup that the plan names, or a new one, and the cluster's current objects."""
-    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.suites.restore import manifests
 
     if cluster.only_read and "manifests" not in restore_plan.model_fields_set:
@@ -107,7 +107,7 @@ def object_stores(restore_plan: Plan) -> list[StoredBackups]:
 @pytest.fixture(scope="session")
 def velero_plan(restore_plan: Plan) -> VeleroPlan:
     """The ``velero`` section of the plan."""
-    from pytest_k8sha.errors import NotEvaluated
+    from pytest_k8sha.core.errors import NotEvaluated
 
     plan: VeleroPlan | None = restore_plan.velero
     if plan is None:
@@ -127,8 +127,8 @@ def velero_backup(velero_plan: VeleroPlan, private_folder: Path) -> Stored:
 def other_cluster(cluster: Cluster, fleet: Fleet, velero_plan: VeleroPlan, request: pytest.FixtureRequest) -> Cluster:
     """The cluster to restore the backup into: the fleet cluster that the plan names, or a new local one if
     the plan requests it and this machine has Velero."""
-    from pytest_k8sha.errors import NotEvaluated, UsageError
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.core.errors import NotEvaluated, UsageError
+    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.systems.velero import server
 
     if velero_plan.other_cluster == cluster.name:

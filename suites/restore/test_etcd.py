@@ -1,6 +1,6 @@
 """etcd: a snapshot is intact and recent, and a cluster that is restored from it equals the original."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.systems.etcd import restore_checks
 
 test_a_snapshot_is_whole = include(restore_checks.check_snapshot_integrity)  # RST-ETC-001

@@ -1,6 +1,6 @@
 """Manifest backups: they are readable and complete, and restore an empty cluster to the same state."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.restore import manifests
 
 test_a_backup_reads = include(manifests.check_readable)  # RST-MAN-001

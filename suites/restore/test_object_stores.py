@@ -1,6 +1,6 @@
 """Object stores: age, size, history and protection of the backups. Read-only."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.systems.s3 import checks
 
 test_the_newest_backup_is_young = include(checks.check_backup_age)  # RST-OBJ-001

@@ -1,6 +1,6 @@
 """The objectives of the BIA file: consistent, feasible with the recovery strategies, and met by measurements."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.restore import bia
 
 test_promises_fit_together = include(bia.check_dependencies)  # RST-BIA-001

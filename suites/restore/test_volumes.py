@@ -1,6 +1,6 @@
 """Volumes: their snapshots, and the files of a restored claim."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.systems.csi_snapshots import snapshots, trial_restore
 

@@ -1,6 +1,6 @@
 """The access matrix of RBAC, and requests that show whether the cluster decides as its own reviews say."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import access_matrix, bound_subjects, pod_access, public_bindings, secrets
 
 test_no_rights_in_neighbouring_namespaces = include(access_matrix.judge_neighbours)  # TEN-ACC-001

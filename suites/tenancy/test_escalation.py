@@ -1,6 +1,6 @@
 """No user of a tenant can raise their own rights."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import escalation
 
 test_nobody_writes_a_stronger_role = include(escalation.judge_roles)  # TEN-ESC-001

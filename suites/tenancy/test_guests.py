@@ -1,6 +1,6 @@
 """The administrator of a guest cluster reaches neither the host nor another guest."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import guest_api, guest_network, guest_pods
 
 test_credentials_count_only_in_their_guest = include(guest_api.judge_credentials)  # TEN-GST-001

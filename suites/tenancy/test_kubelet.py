@@ -1,6 +1,6 @@
 """Kubelets, as a pod reaches them."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import kubelet
 
 test_kubelets_keep_to_themselves = include(kubelet.judge_read_only)  # TEN-POV-002

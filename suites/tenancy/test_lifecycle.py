@@ -1,6 +1,6 @@
 """What tenants see of each other, and how they are created and deleted."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import creation, lifecycle, visibility
 
 test_tenants_see_only_their_own = include(visibility.judge_visibility)  # TEN-VIS-001

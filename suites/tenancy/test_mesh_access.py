@@ -1,6 +1,6 @@
 """A service mesh enforces its policies on real requests."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import mesh_access
 from pytest_k8sha.systems.istio import checks as istio
 

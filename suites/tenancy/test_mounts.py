@@ -1,6 +1,6 @@
 """Secrets that a pod refers to by name."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import mounts
 
 test_a_neighbours_secret_does_not_mount = include(mounts.judge_named)  # TEN-SEC-001

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
+from pytest_k8sha.rules.tenancy.network.survey import Survey, clear
+from pytest_k8sha.rules.tenancy.network.survey import survey as run_survey
 from pytest_k8sha.suites.tenancy import network, network_policies, pod_startup_window, written_connections
-from pytest_k8sha.tenancy.network.survey import Survey, clear
-from pytest_k8sha.tenancy.network.survey import survey as run_survey
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """Pod Security: every field that leads out of a container is refused, wherever a pod can have it."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import podsecurity, podsecurity_labels, podsecurity_workloads
 
 test_baseline_fields_are_refused = include(podsecurity.check_containers)  # TEN-POD-001

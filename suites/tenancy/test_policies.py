@@ -1,6 +1,6 @@
 """Admission policies refuse violations on create and on update, and the refusal names the policy."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import admission_policies, exemptions, failure_policy
 
 test_labels_are_required = include(admission_policies.check_labels)  # TEN-POL-001

@@ -1,6 +1,6 @@
 """Quotas and limits: what a tenant may use in total, and in each object."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import limits, quota, quota_priorities, quota_usage
 
 test_compute_is_bounded = include(quota.judge_compute)  # TEN-QUO-001

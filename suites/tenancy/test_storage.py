@@ -1,6 +1,6 @@
 """Storage, as far as the API decides: tenants create no volumes, and no claim gets another owner's data."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import storage
 
 test_nobody_makes_volumes = include(storage.judge_volumes)  # TEN-STO-001

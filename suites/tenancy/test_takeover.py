@@ -1,6 +1,6 @@
 """No user of a tenant can take over a namespace, or the traffic of another tenant's service."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import hijacking, ingresses, services
 
 test_namespace_labels_are_out_of_reach = include(hijacking.judge_metadata)  # TEN-NSP-001

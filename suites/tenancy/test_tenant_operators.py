@@ -1,6 +1,6 @@
 """Operators that group namespaces into tenants, and the admission controller Polaris."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import inherited_policies, shared_quota
 from pytest_k8sha.systems.capsule import checks as capsule
 from pytest_k8sha.systems.hnc import checks as hnc

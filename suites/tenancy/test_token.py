@@ -1,6 +1,6 @@
 """The service account token that a pod mounts."""
 
-from pytest_k8sha.checks.catalogue import include
+from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.tenancy import token
 
 test_a_pods_token_opens_nothing = include(token.judge_replay)  # TEN-TOK-001

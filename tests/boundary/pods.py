@@ -14,8 +14,8 @@ import pytest
 from tests.boundary.sitecustomize import is_inside, refuse
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.forward import Forward
-    from pytest_k8sha.safety.guard import Guard
+    from pytest_k8sha.clusters.kube.forward import Forward
+    from pytest_k8sha.core.safety.guard import Guard
 
 CLUSTERS = [ip_network("10.244.0.0/16"), ip_network("10.96.0.0/16")]
 """Pods and services of a kind cluster (https://kind.sigs.k8s.io/docs/user/configuration/#networking)."""
@@ -91,8 +91,8 @@ def overhear(data: bytes) -> None:
 @contextmanager
 def watched() -> Iterator[None]:
     """Every request and every word to an agent passes here first."""
-    from pytest_k8sha.kube.forward import Forward
-    from pytest_k8sha.safety.guard import Guard
+    from pytest_k8sha.clusters.kube.forward import Forward
+    from pytest_k8sha.core.safety.guard import Guard
 
     admit, write = Guard.admit, Forward.write
 

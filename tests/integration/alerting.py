@@ -11,12 +11,12 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _http, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.failover.http_server import Response, Server
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.providers.local import ports
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import http_request, processes
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover.http_server import Response, Server
 from pytest_k8sha.systems.alertmanager.client import Monitor
 from tests.beside import served
 
@@ -40,7 +40,7 @@ RULES: Mapping[str, Mapping[str, str]] = {
 
 def programs() -> tuple[Path, str]:
     """The folder that they are in, and why they cannot be had, which is empty where they can."""
-    done = _process.run([ROOT / "ci" / "monitoring"], timeout=300, check=False)
+    done = processes.run([ROOT / "ci" / "monitoring"], timeout=300, check=False)
     assert done.code in {0, CANNOT}, done.stderr
     return Path(done.stdout.strip()), done.stderr.strip() if done.code else ""
 
@@ -74,7 +74,7 @@ def watching(
         ):
             config = folder / f"{name.rpartition('-')[2]}.yaml"
             argv = [where / name, f"--config.file={config}", f"--web.listen-address={address}", *more]
-            program = _process.start(argv, log=folder / f"{name}.log", die_with_parent=True, detached=True)
+            program = processes.start(argv, log=folder / f"{name}.log", die_with_parent=True, detached=True)
             stack.callback(program.end, 5.0)
         source = Monitor(f"http://{second}", f"http://{first}")
         eventually(
@@ -107,7 +107,7 @@ def _hush(url: str, name: str) -> None:
         "comment": "for the night of the upgrade",
     }
     body, headers = json.dumps(silence).encode(), {"Content-Type": "application/json"}
-    reply = _http.ask("POST", f"{url}/api/v2/silences", body, timeout=10, headers=headers)
+    reply = http_request.ask("POST", f"{url}/api/v2/silences", body, timeout=10, headers=headers)
     assert reply.status == 200, reply.text
 
 

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from tests.mutants.fleets import relay
 from tests.third_party import program
 
@@ -31,7 +31,7 @@ HOSTS = ("lb1", "lb2")
 
 
 def ip(arguments: str) -> str:
-    return _process.run(["ip", *arguments.split()], timeout=30).stdout
+    return processes.run(["ip", *arguments.split()], timeout=30).stdout
 
 
 @dataclass(frozen=True)
@@ -59,10 +59,10 @@ class Hosts:
         daemons = []
         try:
             for host in HOSTS:
-                _process.run([*self.shell(host), self.plan(folder)["start"]], timeout=60)
+                processes.run([*self.shell(host), self.plan(folder)["start"]], timeout=60)
                 files = "-f $PWD/keepalived-$HOST.conf -p $PWD/$HOST-main.pid -r $PWD/$HOST-vrrp.pid"
                 command = f"exec keepalived --vrrp -n -l -G {files}"
-                daemon = _process.start(
+                daemon = processes.start(
                     [*self.shell(host), f"cd {shlex.quote(str(folder))} && {command}"],
                     log=folder / f"{host}.log",
                     detached=True,
@@ -95,7 +95,7 @@ def network(api_port: int) -> Iterator[Hosts]:
     if routes := [route for route in ip(f"route show match {NETWORK}.0/24").splitlines() if "default" not in route]:
         pytest.skip(f"not run: this machine already has the route {routes[0]}")
     prefix = f"k8sha{secrets.token_hex(2)}"
-    if _process.run(["ip", "netns", "add", f"{prefix}sw"], timeout=30, check=False).code:
+    if processes.run(["ip", "netns", "add", f"{prefix}sw"], timeout=30, check=False).code:
         pytest.skip("not run: this user may not create network namespaces")
     with ExitStack() as stack:
         stack.callback(ip, f"netns delete {prefix}sw")

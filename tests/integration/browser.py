@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.errors import ProgramUnavailable
+from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.reports import pdf
 
 if TYPE_CHECKING:

@@ -13,12 +13,12 @@ from typing import Any
 
 import psutil
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import LABEL_RUN, Impact, Run
-from pytest_k8sha.providers.base import STATE_FILE, ClusterState
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import LABEL_RUN, Impact, Run
+from pytest_k8sha.core.wait import eventually
 from tests.mutants.fleets import await_leaders
 
 COMMAND = [sys.executable, "-m", "pytest_k8sha.cli"]
@@ -64,18 +64,18 @@ class Home:
             "COLUMNS": "120",
         }
 
-    def run(self, *words: str | Path, timeout: float = PATIENCE, **env: str) -> _process.Completed:
+    def run(self, *words: str | Path, timeout: float = PATIENCE, **env: str) -> processes.Completed:
         """The command, to its end."""
-        return _process.run([*COMMAND, *words], timeout=timeout, env={**self.env, **env}, cwd=self.work, check=False)
+        return processes.run([*COMMAND, *words], timeout=timeout, env={**self.env, **env}, cwd=self.work, check=False)
 
     def json(self, *words: str | Path, timeout: float = PATIENCE) -> Any:
         """What the command prints with ``--json``; its standard output must be that and nothing else."""
         done = self.run(*words, "--json", timeout=timeout)
         return json.loads(done.stdout)
 
-    def start(self, *words: str | Path) -> _process.Program:
+    def start(self, *words: str | Path) -> processes.Program:
         """The command in the background, in a process group of its own; its output goes to ``log``."""
-        return _process.start([*COMMAND, *words], log=self.log, env=self.env, cwd=self.work, detached=True)
+        return processes.start([*COMMAND, *words], log=self.log, env=self.env, cwd=self.work, detached=True)
 
     @property
     def log(self) -> Path:
@@ -141,7 +141,7 @@ def of_runs(objects: dict[tuple[str, str, str], dict[str, Any]]) -> list[tuple[s
     return [key for key, item in objects.items() if LABEL_RUN in (item["metadata"].get("labels") or {})]
 
 
-def child_of(program: _process.Program) -> psutil.Process | None:
+def child_of(program: processes.Program) -> psutil.Process | None:
     """The pytest process that a running ``k8sha run`` has started."""
     try:
         children = psutil.Process(program.pid).children()
@@ -150,7 +150,7 @@ def child_of(program: _process.Program) -> psutil.Process | None:
     return next((child for child in children if "pytest" in " ".join(child.cmdline())), None)
 
 
-def kill(program: _process.Program, *, group: bool) -> str:
+def kill(program: processes.Program, *, group: bool) -> str:
     """SIGKILL: of the pytest process alone, or of the command's whole process group. Says which it was."""
     child = None if group else child_of(program)
     if child is not None:

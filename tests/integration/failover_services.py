@@ -9,8 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.failover.http_server import Request, Response
+from pytest_k8sha.core import clock
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response
 from pytest_k8sha.systems.haproxy.example.service import ConfigMapRecords, Service, serve
 from pytest_k8sha.systems.haproxy.example.settings import Settings
 
@@ -24,12 +24,12 @@ class MemoryRecords(ConfigMapRecords):
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         self._texts: dict[str, str] = {}
-        self._checked = _clock.Deadline(0)
+        self._checked = clock.Deadline(0)
 
     def well(self) -> None:
         if self._checked.passed:
             super().well()
-            self._checked = _clock.Deadline(1.0)
+            self._checked = clock.Deadline(1.0)
 
     def put(self, name: str, text: str) -> None:
         self.well()
@@ -60,14 +60,14 @@ class TwoWriters(Service):
     def _copy(self, asked: Request, name: str = "") -> Response:
         term = int(asked.headers.get("X-Term") or 0)
         if term > self.heard[0]:
-            self.heard = term, _clock.now()
+            self.heard = term, clock.now()
         return super()._copy(asked, name)
 
     def write(self, name: str, text: str) -> bool:
         if super().write(name, text):
             return True
         (next_, since), own = self.heard, self.right.term
-        if self.right.held() or not own or (next_ > own and _clock.now() > since + MORE):
+        if self.right.held() or not own or (next_ > own and clock.now() > since + MORE):
             return False
         self.shelf.put(name, text)
         return True
@@ -90,8 +90,8 @@ class Behind(Service):
     def _copy(self, asked: Request, name: str = "") -> Response:
         if asked.method != "PUT":
             return super()._copy(asked, name)
-        self._later.append((_clock.now() + MORE, asked, name))
-        while self._later and self._later[0][0] < _clock.now():
+        self._later.append((clock.now() + MORE, asked, name))
+        while self._later and self._later[0][0] < clock.now():
             super()._copy(*self._later.popleft()[1:])
         return Response()
 

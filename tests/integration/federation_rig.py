@@ -15,19 +15,19 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.spec import from_file
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.certs import Authority, write
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.spec import from_file
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
-from pytest_k8sha.settings import Settings
 from tests.integration.commands import Home
 from tests.third_party import data, program
 
@@ -95,7 +95,7 @@ class Fleet:
 
     home: Home
     clusters: dict[str, Cluster]
-    programs: dict[str, _process.Program] = field(default_factory=dict)
+    programs: dict[str, processes.Program] = field(default_factory=dict)
 
     @property
     def hub(self) -> Cluster:
@@ -106,7 +106,7 @@ class Fleet:
         self.stop(name)
         env = {"HOME": str(self.home.base), **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "127.0.0.1:1")}
         argv = [program(name), f"--kubeconfig={self.hub.state.kubeconfig}", *arguments]
-        self.programs[name] = _process.start(argv, log=self.home.base / f"{name}.log", env=env, die_with_parent=True)
+        self.programs[name] = processes.start(argv, log=self.home.base / f"{name}.log", env=env, die_with_parent=True)
 
     def stop(self, name: str) -> None:
         if process := self.programs.pop(name, None):

@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.providers.base import ClusterState, Request
-from pytest_k8sha.providers.local.control import Control
-from pytest_k8sha.providers.local.nodes import connect
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.providers.base import ClusterState, Request
+from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.clusters.providers.local.nodes import connect
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import Settings
 
 
 @dataclass
@@ -97,7 +97,7 @@ def owner_script(base: Path, name: str, *, kept: bool = False) -> list[str]:
     owner = "None" if kept else "ProcessId.own()"
     code = (
         "import sys; from pathlib import Path\n"
-        "from pytest_k8sha._process import ProcessId\n"
+        "from pytest_k8sha.core.processes import ProcessId\n"
         "from tests.integration.local_clusters import make, provider_in\n"
         "base = Path(sys.argv[1])\n"
         "print('starting', flush=True)\n"

@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from pytest_k8sha.providers.local import certs
+from pytest_k8sha.clusters.providers.local import certs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

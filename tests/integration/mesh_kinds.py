@@ -7,15 +7,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run, nonce
-from pytest_k8sha.probes import canary
-from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.model import Run, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh import embedded_experiments, install
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import GROUP
 from pytest_k8sha.systems.chaos_mesh.leftovers import CHILDREN
-from pytest_k8sha.workloads.model import is_serving
 from tests.conftest import KeptCluster
 
 API_VERSION = "chaos-mesh.org/v1alpha1"

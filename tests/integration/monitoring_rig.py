@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _http, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.failover.http_server import Request, Response
-from pytest_k8sha.providers.local import ports
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import http_request, processes
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response
 from pytest_k8sha.systems.prometheus.client import Client
 from tests.integration import alerting
 
@@ -33,7 +33,7 @@ WAITING_RULES = {
 
 def program(script: str, name: str) -> Path:
     """Skips the test if the script in ``ci/`` cannot provide the program."""
-    done = _process.run([alerting.ROOT / "ci" / script], timeout=1800, check=False)
+    done = processes.run([alerting.ROOT / "ci" / script], timeout=1800, check=False)
     assert done.code in {0, alerting.CANNOT}, done.stderr
     if done.code or not Path(done.stdout.strip(), name).exists():
         pytest.skip(f"not run: {done.stderr.strip() or f'there is no {name}'}")
@@ -42,8 +42,8 @@ def program(script: str, name: str) -> Path:
 
 def responds(url: str) -> bool:
     try:
-        return _http.ask("GET", url, timeout=5).status == 200
-    except _http.FAILURES:
+        return http_request.ask("GET", url, timeout=5).status == 200
+    except http_request.FAILURES:
         return False
 
 
@@ -85,7 +85,7 @@ class Programs:
     def start(self) -> None:
         self.stop()
         self.running = [
-            _process.start(argv, log=self.folder / f"{name}.log", die_with_parent=True, detached=True)
+            processes.start(argv, log=self.folder / f"{name}.log", die_with_parent=True, detached=True)
             for name, argv in self.commands.items()
         ]
 

@@ -17,10 +17,10 @@ import psutil
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.providers.local.certs import Authority, write
-from pytest_k8sha.tenancy.admission_rules import API
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.core import processes
+from pytest_k8sha.rules.tenancy.admission_rules import API
 from tests.boundary.sitecustomize import is_inside
 
 Object = dict[str, Any]
@@ -37,7 +37,7 @@ USED = re.compile(r"^  name: (clusterpolicies|constrainttemplates|expansiontempl
 
 def provided(engine: str) -> Path:
     """The engine's program. Skips the tests where this machine has none, with the reason."""
-    done = _process.run([ROOT / "ci" / "policy-engine", engine], timeout=3600, check=False, env=dict(os.environ))
+    done = processes.run([ROOT / "ci" / "policy-engine", engine], timeout=3600, check=False, env=dict(os.environ))
     if done.code == CANNOT:
         pytest.skip(f"not run: {done.stderr.strip()[-500:]}")
     assert done.code == 0, done.stderr
@@ -118,7 +118,7 @@ def running(program: Path, cluster: Cluster, folder: Path) -> Iterator[list[Obje
         env |= dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY", "GCE_METADATA_HOST"), address)
         env |= {"HOME": str(folder), "KUBECONFIG": cluster.state.kubeconfig, "AWS_EC2_METADATA_DISABLED": "true"}
         argv = [str(program), f"--kubeconfig={cluster.state.kubeconfig}", *flags]
-        process = _process.start(argv, log=folder / "log", env=env, die_with_parent=True)
+        process = processes.start(argv, log=folder / "log", env=env, die_with_parent=True)
         try:
             yield configurations
             assert process.code is None, (folder / "log").read_text()[-2000:]

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.wait import eventually
 
 FULL = "full"
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from fixtures.examples.tenant_controller import CLASS, RBAC, Controller, connect
-from pytest_k8sha import _clock
+from pytest_k8sha.core import clock
 
 Object = dict[str, Any]
 
@@ -56,7 +56,7 @@ class BindsFirst(Controller):
             for binding in self.objects(tenant, space):
                 if binding["kind"] == "RoleBinding":
                     super().apply(binding, space)
-            _clock.pause(5.0)
+            clock.pause(5.0)
         super().apply(obj, space)
 
 

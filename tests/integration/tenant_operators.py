@@ -16,23 +16,23 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process, _yaml
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Run, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core import processes, yaml_io
+from pytest_k8sha.core.model import Run, nonce
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin import inline_checks
-from pytest_k8sha.providers.local.certs import Authority, write
-from pytest_k8sha.providers.local.provider import LocalProvider
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy.admission_rules import API
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.systems import capsule, hnc, polaris
-from pytest_k8sha.tenancy.admission_rules import API
-from pytest_k8sha.tenancy.models.registry import Models
-from pytest_k8sha.tenancy.tenant import Tenant
 from tests import detection
 from tests.conftest import KeptCluster, kept
 from tests.integration.commands import Home
@@ -55,7 +55,7 @@ def loopback_only() -> Iterator[None]:
         if libc.unshare(_CLONE_NEWNET):
             pytest.skip(f"not run: cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
         try:
-            _process.run(["ip", "link", "set", "lo", "up"], timeout=30)
+            processes.run(["ip", "link", "set", "lo", "up"], timeout=30)
             yield
         finally:
             assert libc.setns(original.fileno(), _CLONE_NEWNET) == 0
@@ -123,7 +123,7 @@ def _hook(path: str, operations: list[str], resources: str, group: str = "*", **
 
 def _install(rig: Rig, name: str, schemaless: Sequence[tuple[str, str]] = ()) -> str:
     """Installs the CRDs and the namespace of an operator, and returns the CA bundle of its serving certificate."""
-    crds = [crd for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), _yaml.FastLoader) if crd]
+    crds = [crd for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml_io.FastLoader) if crd]
     for kind, scope in schemaless:
         group, plural = crds[0]["spec"]["group"], kind.lower() + ("es" if kind.endswith("s") else "s")
         schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -155,7 +155,7 @@ def _running(rig: Rig, name: str, argv: list[str], **env: str) -> Iterator[None]
         user["user"] = dict(zip(("client-certificate-data", "client-key-data"), encoded, strict=True))
     (folder / "kubeconfig").write_text(yaml.safe_dump(config))
     env |= {"HOME": str(folder), "TMPDIR": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
-    process = _process.start(argv, log=folder / "log", env=env, die_with_parent=True)
+    process = processes.start(argv, log=folder / "log", env=env, die_with_parent=True)
 
     def serves() -> bool:
         if process.code is not None:

@@ -17,12 +17,12 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.wait import eventually
 from tests.unit import report_sample
+from tests.unit.core.safety.test_record_changes import ANCHOR, LINES, RECORD, problems
 from tests.unit.drill_sample import write_drill
-from tests.unit.evidence.test_evidence import k8sha
-from tests.unit.safety.test_record_changes import ANCHOR, LINES, RECORD, problems
+from tests.unit.reports.evidence.test_evidence import k8sha
 
 PACK = "evidence pack drill --key evidence.key --no-pdf -o evidence.tar.gz"
 VERIFY = "verify evidence --key evidence.pub"
@@ -41,8 +41,8 @@ extendedKeyUsage = critical,timeStamping
 """
 
 
-def shell(script: str, *, check: bool = True) -> _process.Completed:
-    return _process.run(["sh", "-ec", script], timeout=300, check=check)
+def shell(script: str, *, check: bool = True) -> processes.Completed:
+    return processes.run(["sh", "-ec", script], timeout=300, check=check)
 
 
 def instructions() -> str:
@@ -127,7 +127,7 @@ def test_a_time_stamp_outlives_the_authoritys_certificate(tsa: str) -> None:
     """The commands of the pack still verify it after the certificate has expired, and fail for another authority."""
     certificate = x509.load_pem_x509_certificate(Path("tsa.pem").read_bytes())
     key = serialization.load_pem_private_key(Path("tsa-ca.key").read_bytes(), None)
-    expiry = _clock.wall() + timedelta(seconds=6)
+    expiry = clock.wall() + timedelta(seconds=6)
     builder = x509.CertificateBuilder(certificate.issuer, certificate.subject, certificate.public_key(), 2)
     builder = builder.not_valid_before(certificate.not_valid_before_utc).not_valid_after(expiry)
     short = builder.add_extension(x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.TIME_STAMPING]), critical=True)
@@ -187,7 +187,7 @@ def test_compliance_trestle_imports_and_validates_the_oscal() -> None:
     # One process for all commands: trestle takes seconds to start.
     script = "import sys, trestle.cli\nsys.exit(any(trestle.cli.Trestle().run(c.split()) for c in sys.argv[1:]))"
     Path("workspace").mkdir()
-    completed = _process.run([executable, "-c", script, *commands, "validate -a"], cwd=Path("workspace"), timeout=400)
+    completed = processes.run([executable, "-c", script, *commands, "validate -a"], cwd=Path("workspace"), timeout=400)
     assert len(list(Path("workspace").glob("assessment-*/*/*.json"))) == 8
     assert len(re.findall(r"\bVALID", completed.stdout)) >= 8
 

@@ -10,22 +10,23 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock, apiread, apiwrite, availability
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.lock import ClusterLock, Locked
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError, ImpactRefused, NotEvaluated, TransportError, UsageError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import kubeconfig, manifests
-from pytest_k8sha.model import Impact, Run, Verdict
-from pytest_k8sha.probes import canary, control_plane, failure_domains, transition
-from pytest_k8sha.probes.sample import Outcome
-from pytest_k8sha.settings import bundled
+from pytest_k8sha import apiread, apiwrite, availability
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import kubeconfig, manifests
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, ImpactRefused, NotEvaluated, TransportError, UsageError
+from pytest_k8sha.core.model import Impact, Run, Verdict
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.lock import ClusterLock, Locked
+from pytest_k8sha.faults.probes import canary, control_plane, failure_domains, transition
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import inventory, spread
+from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.availability import eviction, leader_election
 from pytest_k8sha.suites.availability import pod_rescheduling as losing
-from pytest_k8sha.workloads import inventory, spread
-from pytest_k8sha.workloads.model import report
 from tests.integration import local_clusters
 
 if TYPE_CHECKING:
@@ -192,8 +193,8 @@ def test_a_real_server_tells_what_was_left_out(three: Cluster) -> None:
 
 def test_the_servers_clock_is_this_machines(three: Cluster) -> None:
     """Here both are one machine; the review gives the time to the second."""
-    before = _clock.epoch()
-    assert before - 1 <= control_plane.server_time(three) <= _clock.epoch()
+    before = clock.epoch()
+    assert before - 1 <= control_plane.server_time(three) <= clock.epoch()
 
 
 def test_leaders_lead_back_to_members(three: Cluster) -> None:

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.tenancy import inherited_policies
 from pytest_k8sha.systems.capsule import SYSTEM
 from tests.integration.tenant_operators import Rig, capsule_running, control_plane, loopback_only

@@ -13,10 +13,10 @@ from typing import Any
 import psutil
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run, nonce
-from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.systems.chaos_mesh import effects
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
 from tests.beside import served
@@ -34,7 +34,7 @@ class Server(ThreadingHTTPServer):
         def do_GET(self) -> None:
             self.send_response_only(404)  # any answer of the pod has the time on it
             if self.server.offset is not None:
-                self.send_header("Date", self.date_time_string(_clock.epoch() + self.server.offset))
+                self.send_header("Date", self.date_time_string(clock.epoch() + self.server.offset))
             self.send_header("Content-Length", "0")
             self.end_headers()
 

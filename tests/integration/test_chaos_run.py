@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.providers.local.control import Control
+from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from tests.beside import served
 from tests.child import heeding
 from tests.conftest import KeptCluster
@@ -81,9 +81,9 @@ def words(folder: Path, hold: str, *more: str) -> list[str]:
     return [*COMMAND, "chaos", "run", str(path), "--cluster", "local=local", *more]
 
 
-def run(kept: KeptCluster, argv: list[str]) -> _process.Completed:
+def run(kept: KeptCluster, argv: list[str]) -> processes.Completed:
     env = {**os.environ, **kept.env, "COLUMNS": "150", "TERM": "xterm"}
-    return _process.run(argv, timeout=240, env=env, cwd=ROOT, check=False)
+    return processes.run(argv, timeout=240, env=env, cwd=ROOT, check=False)
 
 
 def states(kept: KeptCluster) -> set[str]:
@@ -150,7 +150,7 @@ def test_a_terminated_run_takes_the_fault_back(
     log = tmp_path / "log"
     env = {**os.environ, **local_cluster.env}
     with heeding(number):
-        program = _process.start(
+        program = processes.start(
             words(tmp_path, "300s"), log=log, env=env, cwd=ROOT, detached=True, die_with_parent=True
         )
     try:

@@ -17,10 +17,10 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from tests.child import LIGHT
 from tests.drill_files import drill_file
 from tests.integration.commands import COMMAND, Home
@@ -141,7 +141,7 @@ def test_pytest_runs_drills_that_are_named(home: Home) -> None:
     drill_file(drills, "steps: [{name: a, manual: {question: b}}]", "manual")
     tests = "def test_passes(): pass\ndef test_fails(): assert 1 == 2\ndef test_skips(): pytest.skip('no service')"
     (drills / "service.py").write_text(f"import pytest\n{tests}\n")
-    run = partial(_process.run, timeout=PATIENCE, env=home.env, cwd=home.work, check=False)
+    run = partial(processes.run, timeout=PATIENCE, env=home.env, cwd=home.work, check=False)
     assert run([sys.executable, "-m", "pytest", *LIGHT, "."]).code == pytest.ExitCode.NO_TESTS_COLLECTED
     output = run([sys.executable, "-m", "pytest", *LIGHT, "drills/"]).stdout
     assert "2 failed, 1 passed, 1 skipped" in output

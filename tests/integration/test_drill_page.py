@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.continuity.drill_record import Step, load
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Step, load
 from pytest_k8sha.reports import drill
 from tests.integration.browser import LAPTOP, PHONE, accessibility_violations, on_first_screen, sideways_overflow
 from tests.unit.drill_sample import DIAGNOSIS, write_drill

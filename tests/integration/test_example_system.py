@@ -13,12 +13,13 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process, reports
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Impact, nonce
-from pytest_k8sha.settings import bundled
+from pytest_k8sha import reports
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from tests import detection, example_system
 from tests.drill_files import drill_file
 from tests.example_system import CHECK, FIXTURES, MUTANT, broken, good
@@ -64,9 +65,9 @@ def apply(home: Home, objects: list[dict[str, Any]]) -> None:
     memcacheds(home).patch("sessions", {"spec": objects[0]["spec"]}, "default")
 
 
-def run_pytest(home: Home, *arguments: str | Path) -> _process.Completed:
+def run_pytest(home: Home, *arguments: str | Path) -> processes.Completed:
     command = [sys.executable, "-m", "pytest", "--k8sha-cluster", CLUSTER, *arguments]
-    return _process.run(command, env=home.env, cwd=home.work, timeout=PATIENCE, check=False)
+    return processes.run(command, env=home.env, cwd=home.work, timeout=PATIENCE, check=False)
 
 
 def requests_of(home: Home, record: Path) -> set[tuple[str, str]]:

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos import lock
-from pytest_k8sha.chaos.engines.control_plane import steady
-from pytest_k8sha.fleet import recover
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.probes import canary
-from pytest_k8sha.providers.local.control import Control
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters import recover
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import lock
+from pytest_k8sha.faults.chaos.engines.control_plane import steady
+from pytest_k8sha.faults.probes import canary
 from pytest_k8sha.suites.availability.node_loss import OUT_OF_SERVICE
 from pytest_k8sha.suites.availability.rollouts import STAMP
 from pytest_k8sha.suites.undo_handlers import WAYS
@@ -33,14 +33,14 @@ MOMENTS = int(os.environ.get("K8SHA_EXPERIMENT_MOMENTS", "0"))
 
 HEAD = """
 import sys
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.settings import Settings
 
 settings = Settings.from_environment()
 state = ClusterState.load(settings.fleets / "three")
@@ -69,13 +69,13 @@ WORKLOADS = f"""{HEAD}
 import signal
 from dataclasses import asdict
 from types import SimpleNamespace
-from pytest_k8sha.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.suites.availability import data_persistence, node_loss
-from pytest_k8sha.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.suites.availability.rolling_update import RolloutManager
-from pytest_k8sha.fleet.undo_names import MARK
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.workloads.model import Workload
+from pytest_k8sha.clusters.undo_names import MARK
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.rules.workloads.model import Workload
 
 node, space = sys.argv[1:]
 web = Workload(cluster.resource("apps/v1", "Deployment").get("web", space))
@@ -103,12 +103,12 @@ def settings(three_members: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     return found
 
 
-def start(settings: Settings, log: Path, code: str, *args: str) -> _process.Program:
+def start(settings: Settings, log: Path, code: str, *args: str) -> processes.Program:
     words = [sys.executable, "-c", code, *args]
-    return _process.start(words, log=log, env={**os.environ, "K8SHA_STATE": str(settings.state)}, detached=True)
+    return processes.start(words, log=log, env={**os.environ, "K8SHA_STATE": str(settings.state)}, detached=True)
 
 
-def killed(driver: _process.Program, log: Path, moment: str) -> None:
+def killed(driver: processes.Program, log: Path, moment: str) -> None:
     """Kills the driver when it has said that it is so far."""
     try:
         assert eventually(

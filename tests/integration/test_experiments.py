@@ -9,23 +9,31 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock, availability
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos import lock
-from pytest_k8sha.chaos.engine import Candidates, ChaosEngine, Observation, Plan, Target
-from pytest_k8sha.chaos.engines.control_plane import DONE, MembersEngine, etcd_leader
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Aborted, Experiment, NotRecovered
-from pytest_k8sha.chaos.preflight import Refused
-from pytest_k8sha.chaos.spec import ExperimentSpec, order
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import EnvironmentFailure, ImpactRefused, Inconclusive, NotEvaluated, RequestError, UsageError
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.etcd import Etcd
-from pytest_k8sha.model import Impact, Run, Verdict
-from pytest_k8sha.probes.control_plane import LEADERS
-from pytest_k8sha.safety import journal
+from pytest_k8sha import availability
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.etcd import Etcd
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import (
+    EnvironmentFailure,
+    ImpactRefused,
+    Inconclusive,
+    NotEvaluated,
+    RequestError,
+    UsageError,
+)
+from pytest_k8sha.core.model import Impact, Run, Verdict
+from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import lock
+from pytest_k8sha.faults.chaos.engine import Candidates, ChaosEngine, Observation, Plan, Target
+from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine, etcd_leader
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment, NotRecovered
+from pytest_k8sha.faults.chaos.preflight import Refused
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
+from pytest_k8sha.faults.probes.control_plane import LEADERS
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import control_plane_loss, control_plane_thresholds, leader_election
 
 if TYPE_CHECKING:
@@ -114,7 +122,7 @@ def test_the_leader_of_etcd_is_stopped_and_comes_back(cluster: Cluster, tmp_path
     assert names == ["preflight", "steady before", "inject", "prove", "hold", "recover", "steady after"]
     assert all(phase.ok and phase.ended is not None for phase in report.phases)
     assert "does not answer at" in report.effect
-    assert report.injected[0] <= report.injected[1] <= _clock.now()
+    assert report.injected[0] <= report.injected[1] <= clock.now()
     assert [o for o in open_faults(tmp_path) if o == "etcd"] == []
     assert report.as_dict()["notes"]["blast radius"] == "1 of 3 etcd members (33 %)"
 
@@ -260,7 +268,7 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Where all is not well beforehand nothing is injected: it would be blamed for what was there before."""
-    monkeypatch.setattr("pytest_k8sha.chaos.experiment.SETTLE", 0.3)
+    monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.3)
     engine = Nothing(felt=True)
     wanted = order("ill", "stop", members={"component": "etcd"})
     ill = lambda: Observation(holds=False, seen="the shop is closed")  # noqa: E731
@@ -285,7 +293,7 @@ def test_one_experiment_at_a_time(cluster: Cluster, tmp_path: Path) -> None:
 def test_a_lock_is_kept_while_its_holder_lives(cluster: Cluster, tmp_path: Path) -> None:
     """A block may hold its fault for longer than its order says: nobody else begins one meanwhile."""
     with lock.ClusterLock(cluster, "long", 6, folder=tmp_path / "here"):
-        _clock.pause(9)
+        clock.pause(9)
         with pytest.raises(lock.Locked, match="long is running"), lock.ClusterLock(cluster, "x", 3, folder=tmp_path):
             pytest.fail("it was taken over")
 

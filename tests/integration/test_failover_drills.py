@@ -16,28 +16,28 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _http, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import reliability
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.errors import ImpactRefused, ProgramUnavailable
-from pytest_k8sha.failover.mechanisms.base import MechanismFailed, SwitchRefused
-from pytest_k8sha.failover.mechanisms.object_patch import ObjectPatch
-from pytest_k8sha.failover.plan import Patched
-from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.identity import DuplicateCluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.recover import recover
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.identity import DuplicateCluster
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.recover import recover
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import http_request, processes
+from pytest_k8sha.core.errors import ImpactRefused, ProgramUnavailable
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import reliability
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.object_patch import ObjectPatch
+from pytest_k8sha.disaster_recovery.failover.plan import Patched
+from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.suites.undo_handlers import WAYS
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
@@ -105,7 +105,7 @@ class Pair:
     def judged(self, plan: Path, name: str, checks: list[str]) -> dict[str, Any]:
         """The results by check."""
         record = self.folder / f"{name}.jsonl"
-        done = _process.run(self.argv(plan, record, checks), env=self.env, cwd=ROOT, timeout=TIMEOUT, check=False)
+        done = processes.run(self.argv(plan, record, checks), env=self.env, cwd=ROOT, timeout=TIMEOUT, check=False)
         lines = hash_chain.read(record).lines if record.exists() else []
         results = {line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"}
         for check in checks:
@@ -202,7 +202,7 @@ def test_what_a_killed_run_broke_is_mended(pair: Pair, world: ExampleEnvironment
     stage = DrillEnvironment.open(pair.clusters, world.plan, pair.folder)
     before = _records(pair)
     argv = pair.argv(world.plan, pair.folder / "killed.jsonl", ["FLT-LOS-001"])
-    run = _process.start(argv, log=log, env=pair.env, cwd=ROOT, detached=True)
+    run = processes.start(argv, log=log, env=pair.env, cwd=ROOT, detached=True)
     try:
         eventually(
             lambda: run.code is not None or stage.mechanism.status().active == "west",
@@ -220,7 +220,7 @@ def test_what_a_killed_run_broke_is_mended(pair: Pair, world: ExampleEnvironment
     assert cluster.faults.running("kube-apiserver") == (0,)
     shows = stage.plan.members["east"].workload
     assert shows
-    assert _http.ask("GET", shows.shows, timeout=10).status == 200
+    assert http_request.ask("GET", shows.shows, timeout=10).status == 200
     assert stage.mechanism.status().active == "east"
     eventually(lambda: _records(pair), what="no record remains", timeout=30, accept=lambda found: found == before)
 
@@ -298,7 +298,7 @@ def _by_hand(pair: Pair, keys: Patched) -> None:
 
     def say(*words: str) -> tuple[int, str]:
         argv = [sys.executable, "-m", "pytest_k8sha.cli", "failover", words[0], str(file), *words[1:]]
-        done = _process.run(argv, env=pair.env, timeout=60, cwd=ROOT, check=False)
+        done = processes.run(argv, env=pair.env, timeout=60, cwd=ROOT, check=False)
         return done.code, done.stdout + done.stderr
 
     where = f"--cluster=east=context:{state.context},kubeconfig={state.kubeconfig}"

@@ -18,14 +18,14 @@ import psutil
 import pytest
 import yaml
 
-from pytest_k8sha import _http, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ProgramUnavailable
-from pytest_k8sha.failover import plan as plans
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
-from pytest_k8sha.failover.mechanisms.factory import mechanism
-from pytest_k8sha.providers.local import ports
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import http_request, processes
+from pytest_k8sha.core.errors import ProgramUnavailable
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover import plan as plans
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 
 try:
@@ -51,8 +51,8 @@ class Member:
         term, word = 0, ""
         while not stopped.wait(0.1):
             said = {"member": self.name, "term": term, "level": ["east", "west"], "word": word}
-            with suppress(*_http.FAILURES):
-                reply = _http.ask("POST", f"{self.arbiter}/lease", json.dumps(said).encode(), timeout=5)
+            with suppress(*http_request.FAILURES):
+                reply = http_request.ask("POST", f"{self.arbiter}/lease", json.dumps(said).encode(), timeout=5)
                 told = json.loads(reply.body)
                 term, word = told["term"], told["word"]
 
@@ -70,7 +70,7 @@ class Member:
 class Gate:
     """The gate's process, and what is before and behind it."""
 
-    program: _process.Program
+    program: processes.Program
     plan: plans.Plan
     folder: Path
     users: str
@@ -82,7 +82,7 @@ class Gate:
 
     def served(self, method: str = "GET", requests: int = 1) -> Counter[str]:
         """Who answers users."""
-        return Counter(_http.ask(method, self.users, timeout=30).text for _ in range(requests))
+        return Counter(http_request.ask(method, self.users, timeout=30).text for _ in range(requests))
 
     def until(self, active: str, *, ready: bool = True) -> None:
         def status() -> Status | None:
@@ -136,10 +136,10 @@ def gate(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gate]:
         yield found
 
 
-def start(plan: Path) -> _process.Program:
+def start(plan: Path) -> processes.Program:
     env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])}
     argv = [sys.executable, "-m", "pytest_k8sha.cli", "failover", "gate", plan]
-    return _process.start(argv, log=plan.with_suffix(".log"), env=env, detached=True)
+    return processes.start(argv, log=plan.with_suffix(".log"), env=env, detached=True)
 
 
 def test_it_moves_writes_and_shares_reads(gate: Gate) -> None:
@@ -170,7 +170,7 @@ def test_orders_by_hand(gate: Gate) -> None:
 
     def say(*words: str) -> tuple[int, str]:
         argv = [sys.executable, "-m", "pytest_k8sha.cli", "failover", words[0], str(plan), *words[1:]]
-        done = _process.run(argv, timeout=60, cwd=Path(__file__).parents[2], check=False)
+        done = processes.run(argv, timeout=60, cwd=Path(__file__).parents[2], check=False)
         return done.code, done.stdout + done.stderr
 
     assert say("status") == (0, "east is active; another member is ready to take over\n")
@@ -208,11 +208,11 @@ def test_a_reload_of_an_external_proxy_is_mended(gate: Gate) -> None:
     changed["mechanism"]["gate"]["socket"] = "own.sock"
     plan.write_text(yaml.safe_dump(changed))
     argv = [sys.executable, "-m", "pytest_k8sha.cli", "failover", "gate", "--config", plan]
-    config.write_text(_process.run(argv, timeout=60, cwd=Path(__file__).parents[2]).stdout)
+    config.write_text(processes.run(argv, timeout=60, cwd=Path(__file__).parents[2]).stdout)
 
-    def proxy() -> _process.Program:
+    def proxy() -> processes.Program:
         own = [haproxy.program(), "-db", "-f", config.name]
-        return _process.start(own, log=config.with_suffix(".log"), cwd=gate.folder, die_with_parent=True)
+        return processes.start(own, log=config.with_suffix(".log"), cwd=gate.folder, die_with_parent=True)
 
     def until_served() -> None:
         eventually(lambda: _served(gate), what="users are served", timeout=60, accept=lambda s: s == {"east": 1})
@@ -229,5 +229,5 @@ def test_a_reload_of_an_external_proxy_is_mended(gate: Gate) -> None:
 def _served(gate: Gate) -> Counter[str] | None:
     try:
         return gate.served("PUT")
-    except _http.FAILURES:
+    except http_request.FAILURES:
         return None

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import availability
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run, Verdict
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import control_plane_loss, control_plane_thresholds
 from tests.beside import meanwhile
 from tests.integration import local_clusters

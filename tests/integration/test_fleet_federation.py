@@ -18,16 +18,16 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.mutants import Mutant
 from tests import detection
 from tests.conftest import KeptCluster
 from tests.integration import name_server
@@ -97,7 +97,7 @@ class Fleet:
         argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", "--assert=plain", *more]
         argv += ["--k8sha-fleet", folder / "fleet.yaml", "--k8sha-federation", folder / "plan.yaml"]
         argv += ["--k8sha-record", record, *(CATALOGUE.nodes[check] for check in checks)]
-        done = _process.run(argv, env=self.env, cwd=ROOT, timeout=600, check=False)
+        done = processes.run(argv, env=self.env, cwd=ROOT, timeout=600, check=False)
         lines = hash_chain.read(record).lines if record.exists() else []
         results = {line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"}
         assert set(results) == set(checks), done.stdout + done.stderr

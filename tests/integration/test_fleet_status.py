@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha import _clock, _process
+from pytest_k8sha.core import clock, processes
 from tests.conftest import KeptCluster
 
 LIMIT = 20.0
@@ -45,10 +45,10 @@ def kubeconfig(path: Path, good: Path, names: list[str], bad: dict[str, dict[str
 
 
 def status(*args: str) -> tuple[int, dict[str, object], float]:
-    clock = _clock.Deadline(120)
+    deadline = clock.Deadline(120)
     argv = [sys.executable, "-m", "pytest_k8sha.cli", "fleet", "status", "--json", *args]
-    done = _process.run(argv, timeout=clock.left, check=False)
-    return done.code, json.loads(done.stdout), clock.spent
+    done = processes.run(argv, timeout=deadline.left, check=False)
+    return done.code, json.loads(done.stdout), deadline.spent
 
 
 def test_contexts_that_hang_cost_one_time_out(local_cluster: KeptCluster, tmp_path: Path) -> None:
@@ -113,7 +113,7 @@ def test_drift_of_one_cluster_is_refused(local_cluster: KeptCluster, tmp_path: P
         "--kind",
         "v1/Service",
     ]
-    alone = _process.run([*argv, "--context", "east"], timeout=60, check=False)
+    alone = processes.run([*argv, "--context", "east"], timeout=60, check=False)
     assert (alone.code, "two or more clusters" in alone.stderr) == (2, True), alone.stderr
-    twins = _process.run([*argv, "--context", "east", "--context", "west"], timeout=60, check=False)
+    twins = processes.run([*argv, "--context", "east", "--context", "west"], timeout=60, check=False)
     assert (twins.code, "west is the same cluster as east" in twins.stderr) == (2, True), twins.stderr

@@ -10,12 +10,12 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ImpactRefused
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Impact, Run, nonce
-from pytest_k8sha.safety.guard import REVIEWS
-from pytest_k8sha.safety.hash_chain import read
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import ImpactRefused
+from pytest_k8sha.core.model import Impact, Run, nonce
+from pytest_k8sha.core.safety.guard import REVIEWS
+from pytest_k8sha.core.safety.hash_chain import read
+from pytest_k8sha.core.wait import eventually
 from tests.integration.commands import Home, everything
 
 ORDER = "audited=local,nodes=2,audit=request"

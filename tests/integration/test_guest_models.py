@@ -18,21 +18,21 @@ import pytest
 import urllib3
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import Run, Verdict
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.rules.tenancy.guests.model import Guest
+from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.suites.tenancy import guest_api, lifecycle
 from pytest_k8sha.systems import cluster_api, kamaji, kcp
-from pytest_k8sha.tenancy.guests.access import Access
-from pytest_k8sha.tenancy.guests.model import Guest
-from pytest_k8sha.tenancy.models.registry import Models
 from tests import detection
 from tests.conftest import kept
 from tests.integration.commands import Home, kill

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha import _clock
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.nightly.history import write_page
-from pytest_k8sha.nightly.store import open_store
+from pytest_k8sha.core import clock
+from pytest_k8sha.reports.nightly.history import write_page
+from pytest_k8sha.reports.nightly.store import open_store
 from tests.integration import s3
 from tests.integration.browser import (
     LAPTOP,
@@ -39,7 +39,7 @@ def history_page(tmp_path_factory: pytest.TempPathFactory) -> Path:
     rule = {"check": BUDGET, "cluster": "prod", "subject": "*", "code": "missing-budget", "until": "2026-04-05"}
     (root / "accepted.yaml").write_text(json.dumps({"exceptions": [{**rule, "reason": "planned", "owner": "Ada"}]}))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_clock, "wall", lambda: START + timedelta(days=29.3))
+        patch.setattr(clock, "wall", lambda: START + timedelta(days=29.3))
         done = CliRunner().invoke(app, ["history", str(root), f"--out={root}", f"--exceptions={root}/accepted.yaml"])
     assert done.exit_code == 0, done.output
     return root / "history.html"

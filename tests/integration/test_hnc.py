@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.tenancy.admission_rules import API
 from pytest_k8sha.suites.tenancy import inherited_policies
 from pytest_k8sha.systems.hnc import SYSTEM
-from pytest_k8sha.tenancy.admission_rules import API
 from tests.integration.tenant_operators import Rig, control_plane, hnc_running, loopback_only
 from tests.third_party import program
 

@@ -17,17 +17,17 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.cluster_comparison import propagation
-from pytest_k8sha.cluster_comparison.engines import take
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.objects import is_being_deleted, name_of
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.providers.local.certs import Authority, write
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.multicluster import propagation
+from pytest_k8sha.disaster_recovery.multicluster.engines import take
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import federation_trials
 from pytest_k8sha.suites.failover.federation_trials import lose_member
 from pytest_k8sha.systems import karmada as system
@@ -158,7 +158,7 @@ def test_the_example_runs_as_its_readme_says(karmada: Karmada) -> None:
     program("kubectl")
     env = home.env | {"KUBECONFIG": str(home.base / "contexts")}
     karmada.await_members()
-    done = _process.run(["sh", "-ec", script], env=env, cwd=home.work, timeout=500, check=False)
+    done = processes.run(["sh", "-ec", script], env=env, cwd=home.work, timeout=500, check=False)
     print(done.stdout)  # noqa: T201
     assert done.code == 0, done.stdout + done.stderr
     karmada.await_members()

@@ -10,17 +10,17 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from pytest_k8sha._clock import Deadline, epoch
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.denial import attribute
-from pytest_k8sha.errors import ApiError, NotEvaluated, TransportError
-from pytest_k8sha.failover.tcp_forwarder import TcpForwarder
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.discovery import Discovery
-from pytest_k8sha.kube.watch import SILENCE, watch
-from pytest_k8sha.model import LABEL_RUN, Run, nonce
-from pytest_k8sha.providers.local.links import LinkDirection
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.discovery import Discovery
+from pytest_k8sha.clusters.kube.watch import SILENCE, watch
+from pytest_k8sha.clusters.providers.local.links import LinkDirection
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.clock import Deadline, epoch
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError
+from pytest_k8sha.core.model import LABEL_RUN, Run, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
+from pytest_k8sha.rules.denial import attribute
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -154,7 +154,7 @@ def test_a_watch_ends_with_its_deadline(east: Cluster, space: str) -> None:
 
 def test_a_half_open_watch_misses_no_change(east: Cluster, space: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its connection stays open and carries nothing for good. A new one brings the change that was made meanwhile."""
-    monkeypatch.setattr("pytest_k8sha.kube.watch.SILENCE", 2.0)
+    monkeypatch.setattr("pytest_k8sha.clusters.kube.watch.SILENCE", 2.0)
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     maps, name = east.resource("v1", "ConfigMap"), nonce("half-open")
@@ -217,7 +217,7 @@ def test_denials_are_attributed_and_errors_are_not(east: Cluster, space: str) ->
 
 def test_many_threads_share_a_client(east: Cluster) -> None:
     """400 reads by 8 threads all succeed, while exec is refused or fails on connections of its own."""
-    from pytest_k8sha.kube.execute import execute
+    from pytest_k8sha.clusters.kube.execute import execute
 
     errors: list[BaseException] = []
 
@@ -252,7 +252,7 @@ def test_a_snapshot_lists_each_kind_once(east: Cluster, space: str) -> None:
 
 def test_a_namespace_that_is_not_ours_is_not_deleted(east: Cluster) -> None:
     """Ownership is proved by the server's label before anything is deleted."""
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     with pytest.raises(UsageError, match="not created by the run"):
         east.delete_namespace("kube-system")

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.kube import kubeconfig
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.model import Impact, Run
-from pytest_k8sha.providers.local.programs import Finder
-from pytest_k8sha.safety.guard import Guard
-from pytest_k8sha.settings import DEFAULT_KUBERNETES, Settings
+from pytest_k8sha.clusters.kube import kubeconfig
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.safety.guard import Guard
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from tests.integration import login_server
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def test_both_ask_as_the_same(
     missing = [tool for tool in ("script", "unshare") if not shutil.which(tool)]
     if missing and {"inside", "types"} & set(case):
         pytest.skip(f"there is no {' and no '.join(missing)}")
-    if "inside" in case and _process.run([*NAMESPACE, "true"], timeout=10, check=False).code:
+    if "inside" in case and processes.run([*NAMESPACE, "true"], timeout=10, check=False).code:
         pytest.skip("this machine makes no mount namespace, in which a folder could pass for a pod's")
     results = {}
     for name in ("kubectl", "k8sha"):
@@ -148,7 +148,7 @@ def run(case: Mapping[str, Any], argv: list[Any], env: Mapping[str, str]) -> str
         argv = [*NAMESPACE, "sh", "-c", INSIDE, "pod", *argv]
     if "types" in case:
         argv = ["script", "-qec", shlex.join(map(str, argv)), "/dev/null"]
-    done = _process.run(argv, timeout=60, env=env, check=False, stdin=case.get("types", "").encode())
+    done = processes.run(argv, timeout=60, env=env, check=False, stdin=case.get("types", "").encode())
     return done.stdout + done.stderr if done.code else ""
 
 

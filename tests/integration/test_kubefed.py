@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.objects import condition, name_of, value_at
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
 from tests import detection
 from tests.integration.commands import kill
 from tests.integration.federation_rig import MEMBERS, Fleet, Object, encoded, kept_fleet, obj, real_crds

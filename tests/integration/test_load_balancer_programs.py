@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from tests.load_balancer_samples import CHANGES, GOOD, changed
 from tests.third_party import program
 
@@ -31,7 +31,7 @@ def cases(name: str, *rules: str) -> list[Any]:
 @pytest.mark.parametrize(("finding", "text"), cases("haproxy.cfg"))
 def test_haproxy_rejects_exactly_the_syntax_errors(finding: str, text: str, tmp_path: Path) -> None:
     (tmp_path / "haproxy.cfg").write_text(text)
-    done = _process.run([program("haproxy"), "-c", "-f", tmp_path / "haproxy.cfg"], timeout=60, check=False)
+    done = processes.run([program("haproxy"), "-c", "-f", tmp_path / "haproxy.cfg"], timeout=60, check=False)
     assert bool(done.code) == finding.startswith("LNT-057"), done.stderr
 
 
@@ -42,13 +42,13 @@ def test_keepalived_rejects_exactly_the_syntax_errors(finding: str, text: str, t
         pytest.skip("not run: Keepalived needs the name of an Ethernet interface")
     path = tmp_path / "keepalived.conf"
     path.write_text(text.replace("eth0", interfaces[0]).replace("script_user root", "script_user nobody"))
-    done = _process.run([program("keepalived"), "-t", "-f", path], timeout=60, check=False, whole=True)
+    done = processes.run([program("keepalived"), "-t", "-f", path], timeout=60, check=False, whole=True)
     # The exit code says nothing: Keepalived 2.2.7 ends with SIGTERM after a valid file.
     assert bool(done.stderr) == finding.startswith("LNT-057"), done.stderr
 
 
 @pytest.fixture(scope="module")
-def write_entry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[dict[str, Any]], _process.Completed]]:
+def write_entry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[dict[str, Any]], processes.Completed]]:
     """Writes config entries to an agent that listens on loopback only, and does not check for updates."""
     consul, folder = program("consul"), tmp_path_factory.mktemp("consul")
     listeners = {name: socket.create_server(("127.0.0.1", 0)) for name in ("http", "server", "serf_lan", "serf_wan")}
@@ -58,13 +58,13 @@ def write_entry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[
     config = {"disable_update_check": True, "bind_addr": "127.0.0.1", "ports": {**ports, "dns": -1, "grpc": -1}}
     (folder / "agent.json").write_text(json.dumps(config))
     env = {"CHECKPOINT_DISABLE": "1", "CONSUL_HTTP_ADDR": f"127.0.0.1:{ports['http']}"}
-    agent = _process.start(
+    agent = processes.start(
         [consul, "agent", "-dev", "-config-file", folder / "agent.json"], log=folder / "log", env=env
     )
 
-    def write(entry: dict[str, Any]) -> _process.Completed:
+    def write(entry: dict[str, Any]) -> processes.Completed:
         argv = [consul, "config", "write", "-"]
-        return _process.run(argv, stdin=json.dumps(entry).encode(), env=env, timeout=60, check=False)
+        return processes.run(argv, stdin=json.dumps(entry).encode(), env=env, timeout=60, check=False)
 
     try:
         defaults = {"kind": "proxy-defaults", "name": "global", "config": {"protocol": "http"}}
@@ -78,7 +78,10 @@ def write_entry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[
     ("finding", "text"), cases("consul.yaml", "FLT-CON-001", "FLT-CON-002", "LNT-063 error unknown")
 )
 def test_consul_rejects_the_same_resolvers_and_splitters(
-    finding: str, text: str, write_entry: Callable[[dict[str, Any]], _process.Completed], request: pytest.FixtureRequest
+    finding: str,
+    text: str,
+    write_entry: Callable[[dict[str, Any]], processes.Completed],
+    request: pytest.FixtureRequest,
 ) -> None:
     """Consul accepts a failover to the same instances, which only has no effect."""
     name = f"orders-{request.node.callspec.indices['text']}"

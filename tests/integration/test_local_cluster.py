@@ -11,11 +11,11 @@ from typing import Any
 import psutil
 import pytest
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.wait import eventually
 from tests.integration.local_clusters import Made, client_of, heartbeat_of, is_ready, make, provider_in, status_of
 
 
@@ -248,7 +248,7 @@ def test_a_program_that_ends_by_itself_is_started_again(single: Made) -> None:
 
 def test_faults_on_what_is_not_there(single: Made) -> None:
     """A wrong component or member is refused with those that there are."""
-    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.core.errors import UsageError
 
     faults = single.provider.faults(single.state)
     with pytest.raises(UsageError, match="did you mean 'kube-apiserver'"):

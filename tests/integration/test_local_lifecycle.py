@@ -14,21 +14,21 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.local import provider as provider_module
-from pytest_k8sha.providers.local.control import Control
-from pytest_k8sha.safety import journal
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.local import provider as provider_module
+from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.wait import eventually
 from tests.integration.local_clusters import Made, client_of, make, owner_script, processes_of, provider_in
 
 SECRETS = ("data", "pki", "config", "kubeconfig", "plan.json", "control.sock")
 
 
-def gone(processes: list[ProcessId], seconds: float = 15.0) -> bool:
-    return all(process.wait(seconds) for process in processes)
+def gone(started: list[ProcessId], seconds: float = 15.0) -> bool:
+    return all(process.wait(seconds) for process in started)
 
 
 def left(place: Path) -> set[str]:
@@ -97,11 +97,11 @@ def test_a_cluster_ends_with_its_folder(tmp_path: Path) -> None:
 
 
 @pytest.fixture
-def owner(tmp_path: Path) -> Iterator[_process.Program]:
+def owner(tmp_path: Path) -> Iterator[processes.Program]:
     """Another process that makes a cluster and owns it."""
     root = Path(provider_module.__file__).parents[3]
     env = {**os.environ, "PYTHONPATH": str(root)}
-    program = _process.start(owner_script(tmp_path, "owned"), log=tmp_path / "owner.log", env=env)
+    program = processes.start(owner_script(tmp_path, "owned"), log=tmp_path / "owner.log", env=env)
     yield program
     program.end(1.0)
 
@@ -110,27 +110,27 @@ def said(base: Path, word: str) -> bool:
     return word in (base / "owner.log").read_text().split()
 
 
-def test_the_owner_is_killed(tmp_path: Path, owner: _process.Program) -> None:
+def test_the_owner_is_killed(tmp_path: Path, owner: processes.Program) -> None:
     """SIGKILL of the owner ends every process of the cluster and removes keys, data and port locks."""
     eventually(lambda: said(tmp_path, "made"), what="the cluster is made", timeout=600)
     state = ClusterState.load(tmp_path / "owned")
-    processes = processes_of(Made(provider_in(tmp_path), state, tmp_path / "owned"))
-    assert len(processes) == 6
+    started = processes_of(Made(provider_in(tmp_path), state, tmp_path / "owned"))
+    assert len(started) == 6
     owner.signal(signal.SIGKILL)
     owner.wait(5.0)
-    assert gone(processes)
+    assert gone(started)
     assert left(tmp_path / "owned") == set()
     assert list((tmp_path / "state" / "ports").iterdir()) == []
 
 
-def test_the_owner_is_killed_during_the_start(tmp_path: Path, owner: _process.Program) -> None:
+def test_the_owner_is_killed_during_the_start(tmp_path: Path, owner: processes.Program) -> None:
     """The same holds when the cluster was only half up."""
     pid_file = tmp_path / "owned" / "control.sock"
     eventually(pid_file.exists, what="the supervisor listens", timeout=60)
-    processes = processes_of(Made(provider_in(tmp_path), None, tmp_path / "owned"))  # type: ignore[arg-type]
+    started = processes_of(Made(provider_in(tmp_path), None, tmp_path / "owned"))  # type: ignore[arg-type]
     owner.signal(signal.SIGKILL)
     owner.wait(5.0)
-    assert gone(processes)
+    assert gone(started)
     assert left(tmp_path / "owned") == set()
 
 
@@ -138,7 +138,7 @@ def test_a_kept_cluster_outlives_its_maker(tmp_path: Path) -> None:
     """A cluster without an owner stays when the process that made it ends, but not when it is killed half-way."""
     root = Path(provider_module.__file__).parents[3]
     env = {**os.environ, "PYTHONPATH": str(root)}
-    maker = _process.start(owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env)
+    maker = processes.start(owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env)
     provider = provider_in(tmp_path)
     try:
         eventually(lambda: said(tmp_path, "made"), what="the cluster is made", timeout=600)
@@ -158,15 +158,15 @@ def test_a_kept_cluster_whose_maker_is_killed_half_way(tmp_path: Path) -> None:
     """Nobody could know of it, so it ends; and what is left can be deleted knowing the folder alone."""
     root = Path(provider_module.__file__).parents[3]
     env = {**os.environ, "PYTHONPATH": str(root)}
-    maker = _process.start(owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env)
+    maker = processes.start(owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env)
     try:
         eventually((tmp_path / "kept" / "control.sock").exists, what="the supervisor listens", timeout=60)
-        processes = processes_of(Made(provider_in(tmp_path), None, tmp_path / "kept"))  # type: ignore[arg-type]
+        started = processes_of(Made(provider_in(tmp_path), None, tmp_path / "kept"))  # type: ignore[arg-type]
     finally:
         maker.signal(signal.SIGKILL)
         maker.wait(5.0)
     provider_in(tmp_path).delete(ClusterState("kept", "local", str(tmp_path / "kept"), "", made=True))
-    assert gone(processes, 1.0)
+    assert gone(started, 1.0)
     assert left(tmp_path / "kept") == set()
 
 
@@ -174,9 +174,9 @@ def test_the_supervisor_is_killed(tmp_path: Path) -> None:
     """SIGKILL of the supervisor takes the programs with it; delete then removes what it could not."""
     provider = provider_in(tmp_path)
     made = make(provider, tmp_path, "east", None, nodes=1)
-    processes = processes_of(made)
-    processes[0].signal(signal.SIGKILL)
-    assert gone(processes)
+    started = processes_of(made)
+    started[0].signal(signal.SIGKILL)
+    assert gone(started)
     assert not provider.alive(made.state)
     provider.delete(made.state)
     assert left(made.place) == set()

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha._clock import Deadline
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import RequestError
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.providers.local.control import Control
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.core.clock import Deadline
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.wait import eventually
 from tests.integration.local_clusters import Made, client_of
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"

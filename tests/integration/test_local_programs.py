@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.providers.local.commands import PROGRAMS
-from pytest_k8sha.providers.local.programs import Finder
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.settings import DEFAULT_KUBERNETES, Settings
+from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from tests.beside import served
 from tests.integration.local_clusters import client_of, is_ready, make
 from tests.mirror import Files, publish_all

@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.effects.meters import TargetsMeter
-from pytest_k8sha.chaos.engine import Observation, Plan
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.chaos.preflight import Refused
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Impact, nonce
-from pytest_k8sha.probes import canary
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.effects.meters import TargetsMeter
+from pytest_k8sha.faults.chaos.engine import Observation, Plan
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
+from pytest_k8sha.faults.chaos.preflight import Refused
+from pytest_k8sha.faults.probes import canary
 from pytest_k8sha.systems.chaos_mesh import build
 from pytest_k8sha.systems.chaos_mesh.build import Selected
 from pytest_k8sha.systems.chaos_mesh.engine import ABORTED, ChaosMesh

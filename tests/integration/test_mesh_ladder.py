@@ -14,18 +14,18 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError, Inconclusive
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.resources import Resource
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import canary
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.resources import Resource
+from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.systems.chaos_mesh import controller_lease, install
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import FAILED_INJECTION_TIMEOUTS as HOPELESS
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import STEP_TIMEOUTS as PATIENCE
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, started, take_back
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import NotUndone, RecoverySteps
-from pytest_k8sha.tenancy.tenant import Persona
 from tests.conftest import KeptCluster
 from tests.integration import mesh_kinds
 from tests.integration.mesh_kinds import API_VERSION, controller, workload

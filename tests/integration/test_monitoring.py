@@ -14,19 +14,19 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.failover.http_server import Server
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.probes.steady_query import SteadyQuery
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover.http_server import Server
+from pytest_k8sha.faults.probes.steady_query import SteadyQuery
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.systems.prometheus.client import Client
 from tests import detection
 from tests.beside import served
@@ -56,7 +56,7 @@ class Sites:
 
     def run(self, module: str, *arguments: Any, cwd: Path = ROOT) -> tuple[int, str]:
         env = {**os.environ, "K8SHA_STATE": str(self.state), "PYTHONPATH": str(ROOT)}
-        done = _process.run([sys.executable, "-m", module, *arguments], env=env, cwd=cwd, timeout=500, check=False)
+        done = processes.run([sys.executable, "-m", module, *arguments], env=env, cwd=cwd, timeout=500, check=False)
         return done.code, done.stdout + done.stderr
 
     def loss(self, name: str) -> dict[str, Any]:

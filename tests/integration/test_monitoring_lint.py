@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
+from pytest_k8sha.core import processes
 from tests.integration.monitoring_rig import program
 from tests.unit.systems.prometheus import rule_cases, test_configuration
 from tests.unit.systems.thanos.test_flags import DOES_NOT_START
@@ -33,7 +33,7 @@ def promtool() -> Path:
 
 def accepts(promtool: Path, path: Path, content: Any, *command: str) -> bool:
     path.write_text(content if isinstance(content, str) else yaml.safe_dump(content))
-    return _process.run([promtool, *command, path], timeout=120, check=False).code == 0
+    return processes.run([promtool, *command, path], timeout=120, check=False).code == 0
 
 
 def test_promtool_rejects_exactly_the_rules_that_the_linter_calls_invalid(promtool: Path, tmp_path: Path) -> None:
@@ -90,6 +90,6 @@ def test_thanos_exits_with_the_flags_that_the_linter_rejects(line: str, tmp_path
     flags = ["http-address", *(["grpc-address"] * (not line.startswith("compact")))]
     flags += ["remote-write.address", "receive.capnproto-address"] * line.startswith("receive")
     argv = [program("thanos", "thanos"), *line.split(), *(f"--{flag}=127.0.0.1:0" for flag in flags)]
-    done = _process.run(argv, cwd=tmp_path, timeout=60, check=False)
+    done = processes.run(argv, cwd=tmp_path, timeout=60, check=False)
     reason = next(reason for start, reason in REASONS.items() if line.startswith(start))
     assert (bool(done.code), reason in done.stderr) == (True, True), done.stderr[-1000:]

@@ -7,21 +7,21 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engine import Observation
-from pytest_k8sha.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Aborted, Blocked, Experiment, NotRecovered
-from pytest_k8sha.chaos.preflight import Refused
-from pytest_k8sha.chaos.spec import ExperimentSpec, order
-from pytest_k8sha.errors import Inconclusive, UsageError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.probes import canary
-from pytest_k8sha.safety import journal
-from pytest_k8sha.workloads.inventory import read
-from pytest_k8sha.workloads.model import is_ready, is_serving
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engine import Observation
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Aborted, Blocked, Experiment, NotRecovered
+from pytest_k8sha.faults.chaos.preflight import Refused
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
+from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.rules.workloads.inventory import read
+from pytest_k8sha.rules.workloads.model import is_ready, is_serving
 from tests.integration import quotas
 from tests.integration.local_clusters import make, provider_in
 

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.model import LABEL_RUN
-from pytest_k8sha.providers.local.nodes import connect
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.local.nodes import connect
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.model import LABEL_RUN
 from tests.child import LIGHT
 
 if TYPE_CHECKING:

@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.tenancy.template import establish
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.systems.polaris import SYSTEM, WEBHOOK
 from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
-from pytest_k8sha.tenancy.template import establish
-from pytest_k8sha.tenancy.tenant import Tenant
 from tests.integration.tenant_operators import Rig, control_plane, loopback_only, polaris_running
 from tests.third_party import program
 

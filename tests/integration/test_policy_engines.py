@@ -12,19 +12,19 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha._clock import epoch
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import WaitTimeout
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.model import Run, Verdict
-from pytest_k8sha.settings import bundled
-from pytest_k8sha.tenancy import admission_rules
-from pytest_k8sha.tenancy.template import establish
-from pytest_k8sha.tenancy.tenant import Tenant
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.clock import epoch
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import admission_rules
+from pytest_k8sha.rules.tenancy.template import establish
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from tests.integration import policy_engines
 from tests.integration.local_clusters import make, provider_in
 

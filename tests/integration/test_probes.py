@@ -15,14 +15,14 @@ import pytest
 
 from benchmarks.outages import KINDS, Server
 from benchmarks.probes import prove, reading
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import Inconclusive, UsageError, WaitTimeout
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.sample import Answer, Outcome
-from pytest_k8sha.probes.target import Target
-from pytest_k8sha.safety import journal as journals
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety import journal as journals
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.sample import Answer, Outcome
+from pytest_k8sha.faults.probes.target import Target
 from tests.integration.name_server import answer
 
 if TYPE_CHECKING:
@@ -264,11 +264,11 @@ def test_samples_outlive_the_test_and_the_probe_does_not(server: Server, tmp_pat
     temporary = tmp_path / "tmp"
     temporary.mkdir()
     env = {**os.environ, "TMPDIR": str(temporary)}
-    owner = _process.start([sys.executable, script], log=tmp_path / "log", env=env)
+    owner = processes.start([sys.executable, script], log=tmp_path / "log", env=env)
     try:
         eventually(lambda: samples.exists() and len(samples.read_text().splitlines()) > 10, timeout=60)
         pid = json.loads(samples.read_text().splitlines()[0])["pid"]
-        probe = _process.ProcessId.of(pid)
+        probe = processes.ProcessId.of(pid)
         assert probe
     finally:
         owner.signal(signal.SIGKILL)
@@ -302,7 +302,7 @@ def test_a_probe_that_was_stopped_says_what_it_missed(server: Server) -> None:
         eventually(lambda: len(probe.samples()) > 5, timeout=60)
         assert probe._program
         probe._program.signal(signal.SIGSTOP)
-        _clock.pause(1.5)
+        clock.pause(1.5)
         probe._program.signal(signal.SIGCONT)
         eventually(lambda: len([s for s in probe.samples() if s.ok]) > 20, timeout=60)
     outage = probe.outage()
@@ -318,7 +318,7 @@ def test_a_probe_that_slept_until_its_end_says_so(server: Server) -> None:
         eventually(lambda: len(probe.samples()) > 5, timeout=60)
         assert probe._program
         probe._program.signal(signal.SIGSTOP)
-        _clock.pause(1.5)
+        clock.pause(1.5)
         probe.halt()
         probe._program.signal(signal.SIGCONT)
     outage = probe.outage()

@@ -15,19 +15,19 @@ import yaml
 from click.testing import CliRunner
 
 from pytest_k8sha import reports
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.model import LABEL_OWNER, LABEL_RUN, Run, Verdict, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, Verdict, nonce
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import missing_rights
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.screen import rows
 from pytest_k8sha.reports.threshold import is_open
-from pytest_k8sha.settings import bundled
-from pytest_k8sha.tenancy.models.registry import Models
+from pytest_k8sha.rules.tenancy.models.registry import Models
 from tests.integration import s3
 from tests.integration.commands import Home
 from tests.integration.local_clusters import make, provider_in

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import eventually
 from tests.integration.commands import PATIENCE, ROOT, Home, everything, kill, of_runs
 
 SUITE = Path(__file__).parent / "data" / "short_suite.py"
@@ -53,9 +53,9 @@ class Rig(Home):
 
     def run_to_the_end(self) -> None:
         """Measures the length of a run."""
-        clock = _clock.Deadline(0)
+        timer = clock.Deadline(0)
         done = self.run(*self.argv())
-        self.seconds = clock.spent
+        self.seconds = timer.spent
         assert done.code == 0, done.stdout + done.stderr
 
     def assert_nothing_is_left(self, context: str) -> None:
@@ -123,11 +123,11 @@ def test_nothing_is_left_after_sigkill_at_any_moment(count: int, rigs: list[Rig]
 
 def killed(rig: Rig, moment: float, *, group: bool) -> str:
     """One run that is killed after so many seconds, and what is left once `recover` was there; says what was done."""
-    clock = _clock.Deadline(moment)
+    timer = clock.Deadline(moment)
     program = rig.start(*rig.argv())
-    program.wait(clock.left)
+    program.wait(timer.left)
     if program.code is not None:  # the machine is less busy than it was: later moments count by this run
-        rig.seconds = clock.spent
+        rig.seconds = timer.spent
     how = kill(program, group=group) if program.code is None else "it had ended"
     context = f"{moment:.2f} s, killed: {how}; {rig.log}"
     rig.told += _dry_run(rig, context)

@@ -12,24 +12,24 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.manifests.backup import Backup, Key
-from pytest_k8sha.backup.manifests.restore import restore
-from pytest_k8sha.backup.plan import EtcdPlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, NotEvaluated, UsageError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.recover import recover
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.kube import etcd as kube_etcd
-from pytest_k8sha.kube.etcd import KeyValue
-from pytest_k8sha.model import Impact, Verdict, nonce
-from pytest_k8sha.probes import canary
-from pytest_k8sha.probes.outage import Outage
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.safety import journal
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import etcd as kube_etcd
+from pytest_k8sha.clusters.kube.etcd import KeyValue
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.recover import recover
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.model import Impact, Verdict, nonce
+from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
+from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore
+from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
+from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.outage import Outage
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.etcd import foreign_snapshot, snapshot, trial
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd import restore_checks as etcd
@@ -41,7 +41,7 @@ HALF = """
 import signal, sys
 from pathlib import Path
 from tests.integration.test_restore_etcd import opened
-from pytest_k8sha.backup.etcd import trial
+from pytest_k8sha.disaster_recovery.backup.etcd import trial
 cluster, run = opened()
 data = cluster.storage.scratch / "half"
 trial.restore(cluster.storage.tools, Path(sys.argv[1]), data, membership=cluster.storage.membership(0))
@@ -54,8 +54,8 @@ ALONE = """
 import signal, sys
 from pathlib import Path
 from tests.integration.test_restore_etcd import opened
-from pytest_k8sha.backup.etcd import trial
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.disaster_recovery.backup.etcd import trial
+from pytest_k8sha.core.safety.journal import Journal
 folder = Path(sys.argv[1])
 cluster, _ = opened()
 journal = Journal(folder / "journal.jsonl", run="r-trial", label="test")
@@ -68,7 +68,7 @@ with trial.member(cluster.storage.tools, folder / "data", journal):
 def opened(name: str = "local") -> tuple[Cluster, RunFolder]:
     """A kept cluster as a run uses it: what is done to it is journalled."""
     settings = Settings.from_environment()
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 
     registry = Registry()
     state = ClusterProvisioner(settings, registry, lambda _: None).kept()[name]
@@ -92,7 +92,7 @@ def test_a_restore_that_is_killed_half_way_is_taken_back(used: Cluster, tmp_path
     path = tmp_path / "snapshot.db"
     snapshot.take(used.storage, path)
     late = used.create_namespace("late")
-    child = _process.start([sys.executable, "-c", HALF, path], log=tmp_path / "log", cwd=Path(__file__).parents[2])
+    child = processes.start([sys.executable, "-c", HALF, path], log=tmp_path / "log", cwd=Path(__file__).parents[2])
     eventually(lambda: "replaced" in (tmp_path / "log").read_text(), what="the data are replaced", timeout=120)
     child.signal(signal.SIGKILL)
     child.wait(30)
@@ -127,13 +127,15 @@ def test_the_revision_of_a_snapshot_counts_deletions(used: Cluster, tmp_path: Pa
 
 def test_a_trial_restore_ends_with_its_run(used: Cluster, tmp_path: Path) -> None:
     """It holds every secret and asks for no password. Where no kernel ends it, the journal has its number."""
-    child = _process.start([sys.executable, "-c", ALONE, tmp_path], log=tmp_path / "log", cwd=Path(__file__).parents[2])
+    child = processes.start(
+        [sys.executable, "-c", ALONE, tmp_path], log=tmp_path / "log", cwd=Path(__file__).parents[2]
+    )
     eventually(lambda: "serves" in (tmp_path / "log").read_text(), what="the member serves", timeout=120)
     child.signal(signal.SIGKILL)
     child.wait(30)
     (entry,) = journal.read(tmp_path / "journal.jsonl").open
     assert (entry.what, entry.data["place"]) == ("process", str(tmp_path))
-    whose = _process.ProcessId(entry.data["pid"], entry.data["created"])
+    whose = processes.ProcessId(entry.data["pid"], entry.data["created"])
     eventually(lambda: not whose.alive, what="the member is gone", timeout=10)
 
 
@@ -314,12 +316,12 @@ def test_a_restore_is_refused_elsewhere(used: Cluster, tmp_path: Path) -> None:
 
 def test_etcd_itself_does_not_see_what_the_trailer_shows(used: Cluster, tmp_path: Path) -> None:
     """`snapshot status` finds nothing wrong with a changed byte in an unused place; the trailer and a restore do."""
-    from pytest_k8sha.checks.mutants import Spoil
+    from pytest_k8sha.rules.mutants import Spoil
 
     snapshot.take(used.storage, tmp_path / "snapshot.db")
     Spoil(file="snapshot.db", op="flip").apply(tmp_path)
     path = tmp_path / "snapshot.db"
-    _process.run([used.storage.tools.program("etcdutl"), "snapshot", "status", path], timeout=60)
+    processes.run([used.storage.tools.program("etcdutl"), "snapshot", "status", path], timeout=60)
     assert "does not match the SHA-256" in snapshot.integrity(path).problem
     with pytest.raises(trial.Unrestorable, match="expected sha256"):
         trial.restore(used.storage.tools, path, tmp_path / "data")

@@ -16,16 +16,16 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.manifests import backup, restore
-from pytest_k8sha.backup.manifests.backup import Backup, Key
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Run, Verdict
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety.redact import Redactor
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import manifests as restore_manifests
 from tests.conftest import KeptCluster, kept
 
@@ -71,10 +71,10 @@ def example() -> list[dict[str, Any]]:
     return [*objects, auctions, auction, yaml.safe_load(HOOK)]
 
 
-def command(kept: KeptCluster, *words: str | Path) -> _process.Completed:
+def command(kept: KeptCluster, *words: str | Path) -> processes.Completed:
     env = {**os.environ, **kept.env}
     argv = [sys.executable, "-m", "pytest_k8sha.cli", *words]
-    return _process.run(argv, timeout=PATIENCE, env=env, cwd=ROOT, check=False)
+    return processes.run(argv, timeout=PATIENCE, env=env, cwd=ROOT, check=False)
 
 
 def test_a_backup_is_made_and_used(vault: tuple[KeptCluster, Cluster], tmp_path: Path) -> None:

@@ -9,11 +9,11 @@ from datetime import timedelta
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.plan import ObjectStorePlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.s3 import checks as object_store
 from pytest_k8sha.systems.s3.bucket import S3
 from tests import detection
@@ -39,10 +39,10 @@ def test_what_a_bucket_tells(s3: str) -> None:
     """Objects, the service's own clock within a second or two of ours, and how the bucket keeps its objects."""
     bucket = S3(plan(s3, "good"))
     assert [(item.key, item.size) for item in bucket.items()] == [("daily/today.tar", 2000)]
-    before = _clock.epoch()
-    clock = bucket.clock()
-    assert clock.lo - 1 <= _clock.epoch()
-    assert clock.hi >= before
+    before = clock.epoch()
+    server_time = bucket.clock()
+    assert server_time.lo - 1 <= clock.epoch()
+    assert server_time.hi >= before
     care = bucket.care()
     assert (care.encrypted, care.versioned, care.locked, care.held) == (True, True, True, 30 * 86400)
     assert "COMPLIANCE for 30 days" in care.said["locked"]
@@ -134,7 +134,7 @@ def test_the_lock_of_the_newest_backup(
                 Bucket=name, ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": rule}
             )
         if own != NO_LOCK:
-            lock = own and {"ObjectLockMode": own[0], "ObjectLockRetainUntilDate": _clock.wall() + timedelta(own[1])}
+            lock = own and {"ObjectLockMode": own[0], "ObjectLockRetainUntilDate": clock.wall() + timedelta(own[1])}
             client.put_object(Bucket=name, **upload, **(lock or {}))
     judge = Judge()
     object_store.protected(judge, object_store.look([plan(s3, name, encrypted=False, **options)]))

@@ -16,17 +16,17 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import plan
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.objects import is_being_deleted
-from pytest_k8sha.model import Run, Verdict, nonce
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.objects import is_being_deleted
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, server
@@ -141,7 +141,7 @@ def judged(velero: Velero, folder: Path, checks: list[str], **plan: Any) -> tupl
     argv += ["--k8sha-cluster", "local=local"]
     argv += ["--k8sha-restore", velero.write(folder, **plan), "--k8sha-record", record]
     nodes = [ROOT / "suites" / "restore" / NODES[check].rpartition("/")[2] for check in checks]
-    done = _process.run([*argv, *nodes], env=dict(os.environ), cwd=ROOT, timeout=600, check=False)
+    done = processes.run([*argv, *nodes], env=dict(os.environ), cwd=ROOT, timeout=600, check=False)
     lines = hash_chain.read(record).lines if record.exists() else []
     results = [line["data"] for line in lines if line["kind"] == "result"]
     return {result["check"]: result for result in results}, done.stdout + done.stderr

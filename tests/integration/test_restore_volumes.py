@@ -10,17 +10,17 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.plan import VolumePlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.sweep import Sweep
-from pytest_k8sha.model import Run, Verdict, nonce
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.sweep import Sweep
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Run, Verdict, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.restore import volumes as restore_volumes
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
 from tests.integration import statuses
@@ -55,7 +55,7 @@ def cluster(local_cluster: Any, tmp_path_factory: pytest.TempPathFactory) -> Ite
 
 def kept(cluster: Cluster, mutant: Mutant) -> AbstractContextManager[None]:
     """The set-up with the mutant's changes, and with the status that a controller would write."""
-    now = _clock.wall()
+    now = clock.wall()
     times = {"now": now, "yesterday": now - timedelta(hours=23), "old": now - timedelta(hours=72)}
     values = {name: moment.strftime("%Y-%m-%dT%H:%M:%SZ") for name, moment in times.items()}
     return statuses.kept(cluster, mutant, CSI_SNAPSHOTS_SYSTEM.fixtures / "good.yaml", values)
@@ -63,7 +63,7 @@ def kept(cluster: Cluster, mutant: Mutant) -> AbstractContextManager[None]:
 
 def judged(cluster: Cluster) -> Judge:
     judge = Judge()
-    restore_volumes.snapshots(judge, cluster, [PLAN], _clock.epoch())
+    restore_volumes.snapshots(judge, cluster, [PLAN], clock.epoch())
     return judge
 
 
@@ -76,7 +76,7 @@ def test_good_snapshots_pass(cluster: Cluster) -> None:
         assert judge.conclude()[0] is Verdict.PASSED, judge.findings
         for rpo, verdict in ((None, Verdict.PASSED), (0.0, Verdict.FAILED)):
             judge = Judge()
-            restore_volumes.snapshots(judge, cluster, [], _clock.epoch() + 60, rpo)
+            restore_volumes.snapshots(judge, cluster, [], clock.epoch() + 60, rpo)
             assert [(f.subject, f.verdict) for f in judge.findings] == [
                 ("claim archive/books", verdict),
                 ("claim archive/maps", Verdict.NOT_EVALUATED),
@@ -151,4 +151,4 @@ def test_a_trial_leaves_no_disk_and_no_snapshot(cluster: Cluster) -> None:
 def test_nothing_to_look_at_is_no_pass(cluster: Cluster, tmp_path: Path) -> None:
     """Neither a snapshot nor a claim that the plan names."""
     with pytest.raises(NotEvaluated, match="no claim was ever snapshotted"):
-        restore_volumes.snapshots(Judge(), cluster, [], _clock.epoch())
+        restore_volumes.snapshots(Judge(), cluster, [], clock.epoch())

@@ -8,22 +8,22 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run, Verdict
-from pytest_k8sha.probes import canary, traffic_thresholds
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.target import Target
-from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-from pytest_k8sha.safety import journal
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.model import Run, Verdict
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety import journal
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.probes import canary, traffic_thresholds
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.inventory import read
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_serving
 from pytest_k8sha.suites.availability import draining, pod_loss, replica_loss, rolling_update
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads, failure_of
 from pytest_k8sha.suites.availability.power_loss import CHOOSERS, PowerLosses
-from pytest_k8sha.workloads.inventory import read
-from pytest_k8sha.workloads.model import Inventory, Workload, is_serving
 from tests import detection
 from tests.beside import served
 from tests.integration import quotas
@@ -213,7 +213,7 @@ def test_a_broken_workload_is_reported_once(cluster: Cluster, spaces: list[str])
     assert report.count() == {"passed": 2, "failed": 1}
     assert "ImagePullBackOff" in report.conclude()[1]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("pytest_k8sha.workloads.inventory.SETTLE", 0.0)
+        patch.setattr("pytest_k8sha.rules.workloads.inventory.SETTLE", 0.0)
         for run in (broken, unreported):
             assert [workload.name for workload in run.healthy(cluster, spaces).scalable] == ["cart", "cart"]
             run.judge_excluded(cluster, trial)

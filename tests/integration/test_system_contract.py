@@ -19,22 +19,22 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import _clock
-from pytest_k8sha._registry import System, systems
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import plan
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import SUITES
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.errors import ApiError, K8shaError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Impact, Run, Verdict, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, K8shaError
+from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
+from pytest_k8sha.core.registry import System, systems
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.plugin import inline_checks
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import SUITES
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability.storage import Storage
 from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
@@ -116,7 +116,7 @@ class Rig:
     def applied(self, base: Path, mutant: Mutant) -> AbstractContextManager[None]:
         """Applies a set-up for the duration of the block. It may use ``${now}``, ``${yesterday}`` and ``${old}``."""
         hours_ago = {"now": 0, "yesterday": 23, "old": 72}
-        times = {name: f"{_clock.wall() - timedelta(hours=n):%Y-%m-%dT%H:%M:%SZ}" for name, n in hours_ago.items()}
+        times = {name: f"{clock.wall() - timedelta(hours=n):%Y-%m-%dT%H:%M:%SZ}" for name, n in hours_ago.items()}
         return kept(self.admin, mutant, base, times)
 
     def run(
@@ -319,7 +319,7 @@ def test_a_resumed_cronjob_starts_the_backup_that_it_missed(rig: Rig, request: p
     cronjobs.create({"metadata": {"name": "backup"}, "spec": cronjob["spec"]}, namespace)
     try:
         assert [finding.get("fix") for finding in rig.failed(request, mutant.checks)] == [None]
-        last_run = f"{_clock.wall() - timedelta(days=2):%Y-%m-%dT%H:%M:%SZ}"
+        last_run = f"{clock.wall() - timedelta(days=2):%Y-%m-%dT%H:%M:%SZ}"
         status = {"lastScheduleTime": last_run, "lastSuccessfulTime": last_run}
         cronjobs.patch("backup", {"status": status}, namespace, subresource="status")
         rig.prove(request, mutant, mutant.checks, None)
@@ -334,7 +334,7 @@ def test_a_paused_velero_schedule(rig: Rig, template: dict[str, Any], request: p
     """The schedule made a backup before it was paused. Nothing writes a status after the fix. A schedule that would
     leave out objects has no fix."""
     _, mutant = BY_NAME["schedule-paused"]
-    (schedule,), now = mutant.overlay, f"{_clock.wall():%Y-%m-%dT%H:%M:%SZ}"
+    (schedule,), now = mutant.overlay, f"{clock.wall():%Y-%m-%dT%H:%M:%SZ}"
     home, namespace = rig.admin.create_namespace("velero"), rig.admin.create_namespace("attic")
     rig.admin.resource("v1", "ConfigMap").create({"metadata": {"name": "prices"}}, namespace)
     template = {"includedNamespaces": [namespace], "ttl": "720h0m0s", **template}

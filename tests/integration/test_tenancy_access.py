@@ -6,16 +6,18 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha._clock import Deadline, epoch
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ImpactRefused
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube.client import TIMEOUT
-from pytest_k8sha.model import Impact, Run, Verdict, nonce
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.client import TIMEOUT
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.clock import Deadline, epoch
+from pytest_k8sha.core.errors import ImpactRefused
+from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import access, diagnostics, leftovers, template
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy import (
     access_matrix,
     escalation,
@@ -27,8 +29,6 @@ from pytest_k8sha.suites.tenancy import (
     secrets,
     visibility,
 )
-from pytest_k8sha.tenancy import access, diagnostics, leftovers, template
-from pytest_k8sha.tenancy.tenant import Tenant
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

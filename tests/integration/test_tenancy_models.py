@@ -13,31 +13,31 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._clock import epoch
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, UsageError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import LABEL_RUN, Impact, Run, Verdict, nonce
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.clock import epoch
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, UsageError
+from pytest_k8sha.core.model import LABEL_RUN, Impact, Run, Verdict, nonce
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import leftovers
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND
+from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import creation, lifecycle, tenant_object
-from pytest_k8sha.tenancy import leftovers
-from pytest_k8sha.tenancy.models.registry import Models
-from pytest_k8sha.tenancy.models.tenant_crd import API, KIND
-from pytest_k8sha.tenancy.tenant import Persona
 from tests import detection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from tests.conftest import KeptCluster
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -73,7 +73,7 @@ def controllers(east: Cluster, local_cluster: KeptCluster, tmp_path_factory: pyt
     log = folder / "log"
     argv = [sys.executable, "-m", "tests.integration.tenant_controllers", str(local_cluster.kubeconfig), str(folder)]
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
-    program = _process.start(argv, log=log, cwd=ROOT, env=env)
+    program = processes.start(argv, log=log, cwd=ROOT, env=env)
     try:
         eventually(lambda: "started" in log.read_text(), what="the controllers have started", timeout=60)
         yield log
@@ -219,7 +219,7 @@ def test_one_suite_on_each_model(east: Cluster, controllers: Path, local_cluster
     argv += [f"{node}[crd]" for node in nodes(LIFE)]
     env = {**os.environ, **local_cluster.env, "PYTHONPATH": str(ROOT)}
     try:
-        done = _process.run(argv, env=env, cwd=ROOT, timeout=1500, check=False)
+        done = processes.run(argv, env=env, cwd=ROOT, timeout=1500, check=False)
     finally:
         for name in aliases:
             for path in sorted((local_cluster.settings.fleets / name).iterdir()):

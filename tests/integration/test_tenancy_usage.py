@@ -9,21 +9,21 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha._clock import epoch
-from pytest_k8sha._wait import eventually
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run, nonce
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.settings import bundled
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.models.registry import Models
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.clock import epoch
+from pytest_k8sha.core.model import Run, nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.models.registry import Models
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from tests.conftest import KeptCluster
 
 ASKED = {"requests": {"cpu": "1900m", "memory": "1Gi"}, "limits": {"cpu": "1900m", "memory": "1Gi"}}

@@ -9,11 +9,11 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha._clock import epoch
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.clock import epoch
+from pytest_k8sha.core.model import Run
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

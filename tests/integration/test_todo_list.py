@@ -12,8 +12,8 @@ import yaml
 from kubernetes import config, dynamic
 
 from pytest_k8sha import reports
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.problems import problems, todo_list
 from tests.integration.commands import Home

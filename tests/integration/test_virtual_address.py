@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.cluster_comparison.api_balancers import BalancerPlan
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 from pytest_k8sha.reports import load
+from pytest_k8sha.rules import mutants
 from pytest_k8sha.suites.availability.balancer_hosts import BalancerHosts
 from pytest_k8sha.systems import keepalived
 from tests import detection
@@ -116,7 +116,7 @@ def test_recover_starts_the_proxy_that_a_killed_run_stopped(hosts: Hosts, folder
     with hosts.running(folder):
         await_holders(hosts, "lb1")
         command = [*COMMAND, *arguments(folder, "AVL-VIP-002")]
-        process = _process.start(command, log=folder / "run.log", env=home.env, detached=True)
+        process = processes.start(command, log=folder / "run.log", env=home.env, detached=True)
         try:
             eventually(lambda: stopped_proxies(hosts, folder), what="the trial stops a proxy", timeout=180, growth=1.0)
         finally:

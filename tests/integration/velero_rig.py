@@ -14,16 +14,16 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import plan
-from pytest_k8sha.backup.plan import ObjectStorePlan
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Finding, Verdict
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.velero import archive, server
 from pytest_k8sha.systems.velero.archive import API, ENDED
 from tests.integration import s3
@@ -46,7 +46,7 @@ ENDS = {
 
 def provided(*words: str) -> str:
     """What ``ci/velero`` provides. Skips the tests where it cannot, with its reason."""
-    done = _process.run([ROOT / "ci" / "velero", *words], cwd=ROOT, timeout=900, check=False, env=dict(os.environ))
+    done = processes.run([ROOT / "ci" / "velero", *words], cwd=ROOT, timeout=900, check=False, env=dict(os.environ))
     if done.code == CANNOT:
         pytest.skip(f"not run: {done.stderr.strip()[-500:]}")
     assert done.code == 0, done.stderr

@@ -10,12 +10,12 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network import probe_pods, tenant_connections
-from pytest_k8sha.tenancy.network.agnhost import dial
-from pytest_k8sha.tenancy.network.changes import DIAL_TIMEOUT, has_answered
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network import probe_pods, tenant_connections
+from pytest_k8sha.rules.tenancy.network.agnhost import dial
+from pytest_k8sha.rules.tenancy.network.changes import DIAL_TIMEOUT, has_answered
 
 Object = dict[str, Any]
 Connection = tuple[str, str, str, int]
@@ -121,8 +121,8 @@ class Testbed:
     def compare(self, policies: Sequence[Object]) -> dict[Connection, str]:
         """Returns for each connection ``open``, ``closed``, ``undecided``, or a text that begins with ``wrong``."""
         with self.applied(policies):
-            _clock.pause(SETTLE)
-            expected, deadline = self._evaluate(), _clock.Deadline(TIMEOUT)
+            clock.pause(SETTLE)
+            expected, deadline = self._evaluate(), clock.Deadline(TIMEOUT)
             while True:
                 seen = self._send()
                 wrong = {key for key, allowed in expected.items() if allowed not in {None, seen[key]}}

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.objects import is_serving
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.objects import is_serving
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.options import KindOptions
 from tests.kind.kind_clusters import ROOT, Images
@@ -30,7 +30,7 @@ SELECTORS = ("k8s-app=cilium", "io.cilium/app=operator", "k8s-app=hubble-relay")
 
 def image() -> str:
     """Returns the image of ci/cilium. Skips the test if this machine cannot build it."""
-    completed = _process.run([str(ROOT / "ci" / "cilium")], timeout=900, check=False)
+    completed = processes.run([str(ROOT / "ci" / "cilium")], timeout=900, check=False)
     if completed.code == 75:
         pytest.skip(f"not run: {completed.stderr.strip()}")
     assert completed.code == 0, completed.stderr
@@ -54,7 +54,7 @@ def await_ready(cluster: Cluster) -> None:
 def kubectl(name: str, *arguments: str, stdin: bytes | None = None) -> str:
     """Runs kubectl as the administrator. No run owns the objects that it creates."""
     command = ["exec", "-i", f"{name}-control-plane", "kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", *arguments]
-    return _process.run([Engine.find().name, *command], timeout=600, stdin=stdin).stdout
+    return processes.run([Engine.find().name, *command], timeout=600, stdin=stdin).stdout
 
 
 def apply(name: str, items: list[dict[str, Any]]) -> None:
@@ -66,8 +66,8 @@ def create(name: str, folder: Path, images: Images) -> None:
     configuration = json.loads(KindOptions(nodes=2).configuration()) | {"networking": {"disableDefaultCNI": True}}
     options = [f"--name={name}", f"--kubeconfig={folder / 'kubeconfig'}", "--config=-"]
     options += [f"--image={images.node}"] if images.node else []
-    _process.run(["kind", "create", "cluster", *options], timeout=600, stdin=json.dumps(configuration).encode())
-    _process.run(["kind", "load", "docker-image", f"--name={name}", image()], timeout=600)
+    processes.run(["kind", "create", "cluster", *options], timeout=600, stdin=json.dumps(configuration).encode())
+    processes.run(["kind", "load", "docker-image", f"--name={name}", image()], timeout=600)
     apply(name, objects())
     kubectl(name, "wait", "--for=condition=Ready", "nodes", "--all", "--timeout=540s")
 
@@ -91,4 +91,4 @@ def running(folder: Path, images: Images) -> Iterator[str]:
         yield name
     finally:
         options = [f"--name={name}", f"--kubeconfig={folder / 'kubeconfig'}"]
-        _process.run(["kind", "delete", "cluster", *options], timeout=300)
+        processes.run(["kind", "delete", "cluster", *options], timeout=300)

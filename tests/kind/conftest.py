@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.boundary.pods import watched
 from tests.kind import cilium_rig, kind_clusters, mesh_rig, stateful_rig

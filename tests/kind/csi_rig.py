@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import CONTROL_PLANE, Engine
 from tests.kind.kind_clusters import ROOT
 
@@ -36,7 +36,7 @@ PROGRAMS = {
 
 def built() -> Path:
     """The programs. Skips where they are absent."""
-    done = _process.run([ROOT / "ci" / "csi"], cwd=ROOT, timeout=60, check=False, env=dict(os.environ))
+    done = processes.run([ROOT / "ci" / "csi"], cwd=ROOT, timeout=60, check=False, env=dict(os.environ))
     if done.code == ABSENT:
         pytest.skip(f"not run, since {done.stdout.strip()}")
     assert done.code == 0, done.stdout + done.stderr

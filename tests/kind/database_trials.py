@@ -12,19 +12,19 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.failover_verdict import TABLE
-from pytest_k8sha.databases.named import NamedDatabase
-from pytest_k8sha.databases.operators import Database
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Finding, Verdict
-from pytest_k8sha.probes import traffic_thresholds
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
+from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
+from pytest_k8sha.disaster_recovery.databases.operators import Database
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
 from tests.kind import kind_clusters, serving_rig
 
@@ -46,7 +46,7 @@ CHECKS = {
 def image(script: str, *arguments: str) -> str:
     """Returns the image that a script of ci/ builds. Skips if this machine cannot build it."""
     root = kind_clusters.ROOT
-    done = _process.run([root / "ci" / script, *arguments], cwd=root, timeout=880, check=False, env=dict(os.environ))
+    done = processes.run([root / "ci" / script, *arguments], cwd=root, timeout=880, check=False, env=dict(os.environ))
     if done.code == 75:
         pytest.skip(f"ci/{script} cannot build its image: {(done.stdout + done.stderr)[-2000:]}")
     assert done.code == 0, done.stdout + done.stderr
@@ -105,7 +105,7 @@ class Trials:
         return unsure | {finding.code for finding in findings if finding.verdict is Verdict.FAILED}
 
     def _run(self, check: str) -> None:
-        judge, started = self.judges.setdefault(check, Judge(rule=check)), _clock.now()
+        judge, started = self.judges.setdefault(check, Judge(rule=check)), clock.now()
         arguments = {
             "cluster": self.cluster,
             "databases": self.databases(*(str(setup.name) for setup in self.setups if check in setup.checks)),
@@ -114,7 +114,7 @@ class Trials:
             "judge": judge,
         }
         CHECKS[check](**{name: arguments[name] for name in signature(CHECKS[check]).parameters})
-        figure(f"{check} took {_clock.now() - started:.0f} s")
+        figure(f"{check} took {clock.now() - started:.0f} s")
         for row in judge.tables.get(TABLE, []):
             figure(" | ".join(map(str, row.values())))
 

@@ -16,15 +16,15 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases.dump_source import job_pod_spec
-from pytest_k8sha.backup.plan import ApplicationPlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.databases.named import NamedDatabase
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.resources import Object
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.resources import Object
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import backup_cronjobs, stored_dumps
 from tests.kind.database_trials import figure
 
@@ -62,7 +62,7 @@ class DumpTrials:
         """
         cronjob = copy.deepcopy(cronjob)
         cronjob["metadata"] = {"name": f"backup-{name}", "namespace": self.namespace}
-        cronjob["spec"]["schedule"] = f"15 {(_clock.wall().hour + 12) % 24} * * *"
+        cronjob["spec"]["schedule"] = f"15 {(clock.wall().hour + 12) % 24} * * *"
         cronjob.pop("status", None)
         spec = job_pod_spec(cronjob)
         container, volume = spec["containers"][0], next(v for v in spec["volumes"] if "persistentVolumeClaim" in v)

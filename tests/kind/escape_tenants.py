@@ -13,20 +13,20 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import nonce
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.network.probe_pods import usable_nodes
+from pytest_k8sha.rules.tenancy.template import establish
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.network.probe_pods import usable_nodes
-from pytest_k8sha.tenancy.template import establish
-from pytest_k8sha.tenancy.tenant import Tenant
 from tests.beside import meanwhile
 
 GOOD = bundled("fixtures", "tenants", "good")
@@ -132,7 +132,7 @@ def program(step: Callable[[], None]) -> Iterator[None]:
             except ApiError as error:
                 if error.status not in {404, 409}:
                     problems.append(error)
-            _clock.pause(0.2)
+            clock.pause(0.2)
 
     with meanwhile(work):
         yield

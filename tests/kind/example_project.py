@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _process
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind.kind_clusters import ROOT, Images
 
@@ -40,7 +40,7 @@ class Team:
     env: dict[str, str]
 
     def run(self, lines: str, folder: str = "shop", **env: str) -> str:
-        done = _process.run(["sh", "-ec", lines], env=self.env | env, cwd=self.home / folder, timeout=800, check=False)
+        done = processes.run(["sh", "-ec", lines], env=self.env | env, cwd=self.home / folder, timeout=800, check=False)
         sys.stdout.write(done.stdout + done.stderr)
         assert done.code == 0, lines
         return done.stdout

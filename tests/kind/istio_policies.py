@@ -8,15 +8,15 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.meshes.callers import CONTAINER, Caller
-from pytest_k8sha.meshes.mesh import CALLERS, PORT, MeshService
-from pytest_k8sha.meshes.testbed import OUTSIDER, Testbed
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller
+from pytest_k8sha.faults.meshes.mesh import CALLERS, PORT, MeshService
+from pytest_k8sha.faults.meshes.testbed import OUTSIDER, Testbed
+from pytest_k8sha.rules.tenancy.network import tenant_connections
 from pytest_k8sha.systems.istio.service_meshes import SECURITY, Istio
-from pytest_k8sha.tenancy.network import tenant_connections
 from tests.kind.istio_rig import ROOT
 
 Object = dict[str, Any]

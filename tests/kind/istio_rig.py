@@ -13,16 +13,16 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _clock, _yaml
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.providers.local.certs import Authority
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core import clock, yaml_io
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.systems.istio import SYSTEM
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.tenancy.network import probe_pods
 from tests.third_party import data, program
 
 ROOT = "istio-system"
@@ -89,7 +89,7 @@ def installation(cluster: Cluster) -> list[dict[str, Any]]:
 
 def install(clusters: list[Cluster]) -> None:
     """Installs a primary in each cluster, with one root certificate, and joins them on one network."""
-    crds = [crd for crd in yaml.load_all(data("crds/istio.yaml").read_text(), _yaml.FastLoader) if crd]
+    crds = [crd for crd in yaml.load_all(data("crds/istio.yaml").read_text(), yaml_io.FastLoader) if crd]
     root = Authority.create("mesh").pair
     files = {"ca-key.pem": root.key, **dict.fromkeys(("ca-cert.pem", "root-cert.pem", "cert-chain.pem"), root.cert)}
     for cluster in clusters:
@@ -115,7 +115,7 @@ def mutated(cluster: Cluster, mutant: Mutant) -> Iterator[None]:
     """istiod watches its ConfigMaps and objects, so it needs no restart."""
     cluster.apply(mutant.changed(installation(cluster)))
     try:
-        _clock.pause(3)
+        clock.pause(3)
         yield
     finally:
         for obj in mutant.overlay:

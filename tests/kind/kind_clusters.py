@@ -12,18 +12,18 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.recover import Recovered, recover
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.model import nonce
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.recover import Recovered, recover
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.suites.undo_handlers import WAYS
 from pytest_k8sha.systems.kind import command
 from pytest_k8sha.systems.kind.engine import CLUSTER_LABEL, Engine
@@ -143,7 +143,7 @@ class Elsewhere:
     """The clusters of another program, which can be killed: what `k8sha recover` then has to do with."""
 
     base: Path
-    program: _process.Program
+    program: processes.Program
     fleet: Fleet
 
     @classmethod
@@ -161,9 +161,9 @@ def opened(base: Path) -> Fleet:
     return Fleet.open(RunFolder.join(run, f"test-{os.getpid()}"), Registry())
 
 
-def start(base: Path, *orders: str) -> _process.Program:
+def start(base: Path, *orders: str) -> processes.Program:
     """Another program that makes clusters; it dies with this one at the latest."""
-    return _process.start(maker(base, *orders), log=base / "maker.log", cwd=ROOT, die_with_parent=True)
+    return processes.start(maker(base, *orders), log=base / "maker.log", cwd=ROOT, die_with_parent=True)
 
 
 def said(base: Path) -> str:
@@ -179,7 +179,7 @@ def recovered(base: Path) -> list[Recovered]:
 
 def clear(base: Path) -> None:
     """Ends and removes whatever a test has left below its folder."""
-    for program in _process.processes_by_path(base, programs=["python", "python3", "kind", str(base)]):
+    for program in processes.processes_by_path(base, programs=["python", "python3", "kind", str(base)]):
         program.end(5)
     recovered(base)
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from pytest_k8sha import _process
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import processes
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from tests.integration.commands import Home
 from tests.kind.kind_clusters import Images
 
 
 def run(
     cluster: Cluster, images: Images, text: str, folder: Path
-) -> tuple[_process.Completed, drill_record.DrillResult]:
+) -> tuple[processes.Completed, drill_record.DrillResult]:
     """Runs a drill whose cluster is called ``east``. Returns the command's output and the drill's record."""
     home = Home(folder)
     home.reuse(cluster)

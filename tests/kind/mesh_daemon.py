@@ -11,11 +11,11 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.execute import execute
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.workloads.model import is_ready
 
 NAMESPACE = "chaos-mesh"
 DAEMON = "chaos-daemon"

@@ -12,19 +12,19 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.chaos.spec import ExperimentSpec
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Impact, Run
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.workloads.model import is_ready
 from tests.kind import kind_clusters, mesh_daemon, serving_rig
 from tests.kind.kind_clusters import ROOT, Images
 
@@ -114,7 +114,7 @@ def ground_in(base: Path, engine: Engine, images: Images) -> Iterator[Ground]:
 
 def _provide(*words: str) -> None:
     """Has Chaos Mesh installed; without words it is only asked whether that can be."""
-    done = _process.run([ROOT / "ci" / "chaos-mesh", *words], timeout=900, check=False)
+    done = processes.run([ROOT / "ci" / "chaos-mesh", *words], timeout=900, check=False)
     if done.code == CANNOT:
         pytest.skip(f"not run, since Chaos Mesh cannot be installed: {done.stdout.strip()}")
     assert done.code == 0, done.stdout + done.stderr

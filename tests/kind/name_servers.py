@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules import mutants
 from pytest_k8sha.suites.availability import cluster_dns
 
 SPREAD = {

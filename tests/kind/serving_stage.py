@@ -14,15 +14,16 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Finding
-from pytest_k8sha.probes import traffic_thresholds
-from pytest_k8sha.providers.local.certs import Authority
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Finding
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.workloads.model import Inventory
 from pytest_k8sha.suites.availability import (
     admission,
     baseline,
@@ -39,7 +40,6 @@ from pytest_k8sha.suites.availability import (
     volume_provisioning,
     zones,
 )
-from pytest_k8sha.workloads.model import Inventory
 from tests.kind import name_servers, serving_rig
 from tests.kind.kind_clusters import ROOT, Images
 from tests.kind.serving_rig import MUTANTS, SHOP
@@ -376,7 +376,7 @@ def _fill(stage: Stage, wanted: Collection[str]) -> None:
     bases = [_base(check) for check in TRIALS if check in wanted] + ["serving"] * ("AVL-STS-002" in wanted)
     bases = [base for base in dict.fromkeys(bases) if base in GOOD]  # those that are asked for first start first
     if {*bases} & {"scaling", "ingress"}:
-        built = _process.run(
+        built = processes.run(
             [ROOT / "ci" / "programs", stage.cluster.state.details["engine"]], timeout=600, check=False
         )
         assert built.code in {0, CANNOT}, built.stderr

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import RequestError
-from pytest_k8sha.kube.objects import is_being_deleted, is_ready, name_of
-from pytest_k8sha.probes.polling import Poller
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_ready, name_of
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.systems.kind.options import KindOptions
 from tests.kind import kind_clusters
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.systems.kind.engine import Engine
 
 DRIVER = "folders.k8sha.dev"
@@ -121,7 +121,7 @@ class Controller(Poller):
 
 
 def _driver() -> str:
-    done = _process.run([kind_clusters.ROOT / "ci" / "csi", "driver"], timeout=900, check=False, env=dict(os.environ))
+    done = processes.run([kind_clusters.ROOT / "ci" / "csi", "driver"], timeout=900, check=False, env=dict(os.environ))
     if done.code == 75:
         pytest.skip(done.stdout.strip())
     assert done.code == 0, done.stderr

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases.operators import await_primary
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases.operators import await_primary
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresDatabase, PostgresPlug
 from tests import detection
@@ -31,7 +31,7 @@ MUTANTS = mutants.load([POSTGRES_SYSTEM.fixtures / "mutants" / suite for suite i
 
 def postgres_image() -> str:
     """The image of the database; made where it is absent. Skips where it cannot be had."""
-    done = _process.run([ROOT / "ci" / "postgres"], cwd=ROOT, timeout=600, check=False, env=dict(os.environ))
+    done = processes.run([ROOT / "ci" / "postgres"], cwd=ROOT, timeout=600, check=False, env=dict(os.environ))
     if done.code:
         pytest.skip(f"not run, since there is no image of PostgreSQL: {done.stdout[-2000:]}")
     return done.stdout.strip().splitlines()[-1]

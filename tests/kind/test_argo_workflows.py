@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, SYSTEM
 from tests import third_party
 from tests.drill_files import HEAD

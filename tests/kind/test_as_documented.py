@@ -6,9 +6,9 @@ import os
 import sys
 from pathlib import Path
 
-from pytest_k8sha import _process
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.rules.catalogue import Catalogue
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import ROOT, Images
 
@@ -33,7 +33,7 @@ def test_the_example_service_passes_on_a_fresh_cluster(images: Images, tmp_path:
     argv += ["--k8sha-namespace=shop", f"--k8sha-record={record}", *(SUITE.nodes[check] for check in EXPECTED)]
     env = {**os.environ, "K8SHA_STATE": str(tmp_path / "state")}
     try:
-        done = _process.run(argv, env=env, cwd=ROOT, timeout=1200, check=False)
+        done = processes.run(argv, env=env, cwd=ROOT, timeout=1200, check=False)
     finally:
         kind_clusters.clear(tmp_path)
     assert record.exists(), done.stdout + done.stderr

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.chaos.stopped_containers import SUFFIX
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
 from pytest_k8sha.reports import load
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import network_replica_loss
 from pytest_k8sha.systems.cilium.network_components import LEASE
 from tests import detection

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _yaml
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.lint.network_addons import INVALID_POLICY, ClusterScope
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, ClusterScope
 from pytest_k8sha.systems.cilium import policy_rules
 from tests.kind import cilium_policies, cilium_rig, kind_clusters
 from tests.kind.cilium_policies import IGNORED, NAMESPACE, Object
@@ -66,7 +66,7 @@ def policy_of(text: str, testbed: cilium_policies.Testbed) -> Object:
     shop, bank = testbed.namespaces
     for name, value in {"$shop": shop, "$NAMESPACE": f"'{NAMESPACE}'", "$IGNORED": IGNORED}.items():
         text = text.replace(name, value)
-    spec = {"endpointSelector": {}, **_yaml.load(f"{{{text}}}")}
+    spec = {"endpointSelector": {}, **yaml_io.load(f"{{{text}}}")}
     metadata = {"name": "case", "namespace": bank}
     return {"apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy", "metadata": metadata, "spec": spec}
 

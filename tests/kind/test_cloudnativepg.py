@@ -10,23 +10,23 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases import faults
-from pytest_k8sha.databases.failover_verdict import TABLE
-from pytest_k8sha.databases.operators import primary_of
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.objects import labels_of
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import traffic_thresholds
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases import faults
+from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
+from pytest_k8sha.disaster_recovery.databases.operators import primary_of
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.workloads.model import CONTROL_PLANE
 from pytest_k8sha.suites.availability import database_leader_loss
 from pytest_k8sha.systems.cloudnativepg import SYSTEM
 from pytest_k8sha.systems.cloudnativepg.checks import GROUP, check_backups
-from pytest_k8sha.workloads.model import CONTROL_PLANE
 from tests import third_party
 from tests.kind import database_trials, serving_rig, stateful_rig
 from tests.kind.database_trials import CHECKS, Trials, figure
@@ -118,7 +118,7 @@ def move_primary_to_worker(cluster: Cluster, namespace: str) -> None:
     pods = [pod for pod in database.pods() if CONTROL_PLANE not in labels_of(nodes.get(pod["spec"]["nodeName"]))]
     on_workers = [pod["metadata"]["name"] for pod in pods]
     if primary_of(database) not in on_workers:
-        now = f"{_clock.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
+        now = f"{clock.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
         status = {"targetPrimary": on_workers[0], "targetPrimaryTimestamp": now, "phase": "Switchover in progress"}
         cluster.resource(API, "Cluster").patch(database.name, {"status": status}, namespace, subresource="status")
         await_healthy(cluster, namespace)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.settings import bundled
 from tests.integration.commands import Home
 from tests.kind.kind_clusters import Images
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.partitions import CHAIN
 from pytest_k8sha.systems.postgres import SYSTEM
@@ -49,7 +49,7 @@ def home(cluster: Cluster, tmp_path: Path) -> Home:
 def test_one_line_passes_with_failover_and_fails_without(home: Home, images: Images) -> None:
     (home.work / "test_database.py").write_text(TEST)
     command = [sys.executable, "-m", "pytest", "-v", "--k8sha-cluster", images.order("east", nodes=3)]
-    done = _process.run(command, env=home.env, cwd=home.work, timeout=600, check=False)
+    done = processes.run(command, env=home.env, cwd=home.work, timeout=600, check=False)
     assert "use-patroni] PASSED" in done.stdout, done.stdout
     assert "use-streaming] FAILED" in done.stdout, done.stdout
     assert "it has no automatic failover" in done.stdout

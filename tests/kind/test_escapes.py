@@ -11,15 +11,17 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.errors import K8shaError, NotEvaluated
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy import (
     images,
     kubelet,
@@ -33,8 +35,6 @@ from pytest_k8sha.suites.tenancy import (
     volumes,
 )
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.tenant import Tenant
 from tests import detection
 from tests.kind import escape_tenants
 from tests.kind.escape_tenants import Workshop

@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Finding, Verdict
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.suites.failover import service_dns, service_reachability
-from pytest_k8sha.tenancy import escape_pods
 from tests import detection
 from tests.integration import name_server
 from tests.kind import kind_clusters

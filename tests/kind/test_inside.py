@@ -10,12 +10,13 @@ from typing import Any
 import pytest
 
 from benchmarks.outages import Truth
-from pytest_k8sha import _clock, availability, inside
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.sample import Outcome
+from pytest_k8sha import availability, inside
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.sample import Outcome
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 
@@ -57,19 +58,19 @@ def test_a_silence_is_measured_by_a_pod(web: Web) -> None:
     with availability(target, rate=10, timeout=1.0, settle=60) as probe:
         moments = []
         for change in (faults.freeze_container, faults.thaw_container):
-            before = _clock.now()
+            before = clock.now()
             change(node, container)
-            moments.append((before, _clock.now()))
-            _clock.pause(4.0)  # many samples: where the way to the pod is slow, most of them are missed
+            moments.append((before, clock.now()))
+            clock.pause(4.0)  # many samples: where the way to the pod is slow, most of them are missed
         truth = Truth(*moments)
         eventually(lambda: sum(s.ok and s.sent > truth.end[1] for s in probe.samples()) > 5, timeout=60)
         outage = probe.outage()
         faults.freeze("kube-apiserver")
         try:
-            _clock.pause(2.5)
+            clock.pause(2.5)
         finally:
             faults.thaw("kube-apiserver")
-        thawed = _clock.now()
+        thawed = clock.now()
         eventually(lambda: sum(s.ok and s.sent > thawed for s in probe.samples()) > 5, timeout=60)
     assert outage.longest.lo <= truth.most
     assert truth.least <= outage.longest.hi

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.chaos.stopped_containers import SUFFIX
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.kube.objects import is_being_deleted, name_of
-from pytest_k8sha.meshes.testbed import run_trial
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
+from pytest_k8sha.faults.chaos.stopped_containers import SUFFIX
+from pytest_k8sha.faults.meshes.testbed import run_trial
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability import mesh_traffic
 from pytest_k8sha.suites.failover import mesh_failover
 from pytest_k8sha.suites.tenancy import mesh_access

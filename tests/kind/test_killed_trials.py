@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos import lock
-from pytest_k8sha.checks.mutants import Change, Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.probes import state_recorder
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import lock
+from pytest_k8sha.faults.probes import state_recorder
+from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.workloads.model import is_ready
 from tests.kind import csi_rig, kind_clusters, serving_rig
 from tests.kind.beside_rig import renamed
 from tests.kind.kind_clusters import ROOT, Images
@@ -25,12 +25,12 @@ from tests.kind.serving_stage import Stage
 
 HEAD = """
 import sys
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.settings import Settings
 
 settings, space = Settings.from_environment(), sys.argv[1]
 folder = RunFolder.create(settings)
@@ -48,7 +48,7 @@ print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 
 IMAGE = f"""{HEAD}
 from pytest_k8sha.suites.availability import rolling_update
-from pytest_k8sha.workloads.inventory import read
+from pytest_k8sha.rules.workloads.inventory import read
 from tests.kind.serving_stage import DEMANDS
 judge = Judge()
 rolling_update.strand(cluster, judge, read(cluster, [space]), DEMANDS["image"])
@@ -56,7 +56,7 @@ print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 
 SNAPSHOT = f"""{HEAD}
-from pytest_k8sha.backup.plan import VolumePlan
+from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
 from pytest_k8sha.suites.restore import volume_snapshots
 volume_snapshots.attempt(cluster, VolumePlan(namespace=space, claim="photos-killed"))
 """
@@ -76,7 +76,7 @@ def killed(base: Path, code: str, space: str, moment: Callable[[], object], what
     """Runs the trial in another program, and kills that in this moment."""
     log = base / "driver.log"
     env = {**os.environ, "K8SHA_STATE": str(kind_clusters.settings_in(base).state)}
-    driver = _process.start([sys.executable, "-c", code, space], log=log, cwd=ROOT, env=env, detached=True)
+    driver = processes.start([sys.executable, "-c", code, space], log=log, cwd=ROOT, env=env, detached=True)
     try:
         eventually(lambda: driver.code is not None or moment(), what=what, timeout=300, interval=0.05)
         assert driver.code is None, log.read_text()

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Impact
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.options import ZONE
 from pytest_k8sha.systems.kind.provider import MARK_FILE, KindProvider
@@ -75,12 +75,12 @@ def test_advertised_addresses_can_be_dialled(kind_cluster: Cluster) -> None:
 def test_logs_of_every_node(kind_cluster: Cluster) -> None:
     """What kind said and each node's kubelet log are there under short names, in bounded time; a second look at once
     is free."""
-    deadline = _clock.Deadline(75)
+    deadline = clock.Deadline(75)
     logs = kind_cluster.provider.logs(kind_cluster.state)
     assert not deadline.passed
     assert {"kind-create", "control-plane/kubelet", "worker/kubelet"} <= set(logs)
     assert "kubelet" in logs["worker/kubelet"].read_text(errors="replace")
-    again = _clock.Deadline(2)
+    again = clock.Deadline(2)
     assert set(kind_cluster.provider.logs(kind_cluster.state)) == set(logs)
     assert not again.passed
 

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import nonce
-from pytest_k8sha.tenancy import diagnostics
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import diagnostics
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
     from tests.kind.kind_clusters import Images
 
 SAYING = """

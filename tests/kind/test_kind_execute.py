@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.errors import ApiError, TransportError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.execute import Executed, execute
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, TransportError
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 
@@ -79,10 +79,10 @@ def test_a_pod_that_is_not_there(shell: Shell) -> None:
 
 def test_a_command_that_hangs(shell: Shell) -> None:
     """The deadline holds for the whole, and what passed it is a time-out."""
-    clock = _clock.Deadline(10)
+    deadline = clock.Deadline(10)
     shell.run("true")
-    usual, clock = clock.spent, _clock.Deadline(10)  # what the machine takes to open and close a connection
+    usual, deadline = deadline.spent, clock.Deadline(10)  # what the machine takes to open and close a connection
     with pytest.raises(TransportError) as error:
         shell.run("sleep", "60", timeout=2)
     assert error.value.kind == "timeout"
-    assert clock.spent < 6 + usual
+    assert deadline.spent < 6 + usual

@@ -8,19 +8,19 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import NotEvaluated, RequestError, UsageError, WaitTimeout
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.model import Verdict, nonce
-from pytest_k8sha.providers.base import Faults
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.base import Faults
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.errors import NotEvaluated, RequestError, UsageError, WaitTimeout
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Route
+from pytest_k8sha.rules.tenancy.network.survey import survey
+from pytest_k8sha.rules.tenancy.template import establish
 from pytest_k8sha.suites.tenancy.network import cross_tenant, same_tenant
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.tenancy.network.connectivity_matrix import Route
-from pytest_k8sha.tenancy.network.survey import survey
-from pytest_k8sha.tenancy.template import establish
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Elsewhere, Images
 

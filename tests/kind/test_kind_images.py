@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import nonce
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.provider import KindProvider
 from tests.kind import kind_clusters

@@ -6,14 +6,14 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.stores import FileStore
-from pytest_k8sha.probes.writer import LedgerWriter
-from pytest_k8sha.probes.writes import Outcome
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.stores import FileStore
+from pytest_k8sha.faults.probes.writer import LedgerWriter
+from pytest_k8sha.faults.probes.writes import Outcome
 from tests.kind.kind_clusters import Images
 
 PLACES = {"volume": "/kept/ledger", "container": "/ledger"}
@@ -60,11 +60,11 @@ def test_a_volume_keeps_what_a_container_loses(
             stack.callback(ledger.close)
             stack.enter_context(LedgerWriter(ledger, stores[name], rate=2, threads=1))
         eventually(lambda: written(10, 0.0), what="writes before the fault", timeout=300)
-        before = _clock.now()
+        before = clock.now()
         kind_cluster.faults.kill_container(first["node"], first["containerID"])
-        inject = Interval(before, _clock.now())
+        inject = Interval(before, clock.now())
         eventually(lambda: status(1), what="the container runs again", timeout=300)
-        again = _clock.now()
+        again = clock.now()
         eventually(lambda: written(3, again), what="writes after the fault", timeout=300)
     kept, lost = (ledgers[name].compare(stores[name].read(), inject=inject) for name in PLACES)
     assert kept.clean, str(kept)

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images, recovered, said
@@ -41,5 +41,5 @@ def test_killed_while_it_makes_a_cluster(base: Path, engine: Engine, images: Ima
     assert run.removed == ["cluster east"]
     assert kind_clusters.containers(engine, name) == []
     assert kind_clusters.remaining(engine, volumes) == set()
-    assert not _process.processes_by_path(base, programs=["kind"])
+    assert not processes.processes_by_path(base, programs=["kind"])
     assert recovered(base) == []

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.errors import ProgramFailed, WaitFailed
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.errors import ProgramFailed, WaitFailed
+from pytest_k8sha.core.model import nonce
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.child import LIGHT
 from tests.kind import kind_clusters
@@ -102,14 +102,14 @@ def test_an_image_that_is_built_again(
 def test_an_image_that_is_nowhere(kind_cluster: Cluster, space: str) -> None:
     """A wait ends at once where no pull will be tried, and after seconds where a registry says nothing; the message has
     the pod, the reason and the remedy."""
-    clock = _clock.Deadline(60)
+    deadline = clock.Deadline(60)
     kind_cluster.apply([deployment("shop:absent", imagePullPolicy="Never")], space)
     with pytest.raises(WaitFailed, match=r"(?s)container shop: ErrImageNeverPull.*build it on this machine"):
         kind_cluster.wait("deployment/shop", "available", space)
     kind_cluster.apply([deployment("localhost:9/shop")], space)
     with pytest.raises(WaitFailed, match=r"(?s)(ErrImagePull|ImagePullBackOff).*default of the tag latest"):
         kind_cluster.wait("deployment/shop", "", space)
-    assert clock.spent < 60
+    assert deadline.spent < 60
 
 
 def test_a_container_that_crashes(kind_cluster: Cluster, images: Images, space: str) -> None:
@@ -202,6 +202,6 @@ def test_the_first_test_of_a_team(kind_cluster: Cluster, engine: Engine, own_ima
     order = f"--k8sha-cluster=dev=kind:{name},ceiling=exercise,uid={uid}"
     argv = [sys.executable, "-m", "pytest", *LIGHT, "-p", "no:cacheprovider", order]
     env = {**os.environ, "K8SHA_STATE": str(tmp_path / "state")}
-    done = _process.run(argv, env=env, cwd=tmp_path, timeout=300, check=False)
+    done = processes.run(argv, env=env, cwd=tmp_path, timeout=300, check=False)
     assert "1 failed, 1 passed" in done.stdout, done.stdout + done.stderr
     assert "log of shop-" in done.stdout

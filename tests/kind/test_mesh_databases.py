@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import load
 from pytest_k8sha.systems.kind.command import Kind
 from pytest_k8sha.systems.postgres import SYSTEM

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engine import Observation, Plan
-from pytest_k8sha.chaos.lint.linter import Linter
-from pytest_k8sha.chaos.manifests import spec_from_manifest as as_order
-from pytest_k8sha.errors import ApiError, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engine import Observation, Plan
+from pytest_k8sha.faults.chaos.lint.linter import Linter
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest as as_order
 from pytest_k8sha.systems.chaos_mesh import SYSTEM as CHAOS_MESH_SYSTEM
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh

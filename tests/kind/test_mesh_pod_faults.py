@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.partition import api_endpoints
-from pytest_k8sha.chaos.faults import pod_fault
-from pytest_k8sha.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.partition import api_endpoints
+from pytest_k8sha.faults.chaos.faults import pod_fault
 from tests.kind import mesh_rig
 from tests.kind.mesh_rig import Stage
 
@@ -118,7 +118,7 @@ def test_a_partition_stops_open_watches(stage: Stage) -> None:
     with stage.experiment(mesh_rig.partition(stage.space, peers=False)).running():
         for name in ("first-event", "second-event"):
             create(name)
-            _clock.pause(2)
+            clock.pause(2)
         assert service not in seen_through("first-event")
         assert seen_through("second-event") == set()
     eventually(lambda: seen_through("second-event") == {service, endpoint}, what="both watches resume", timeout=90)

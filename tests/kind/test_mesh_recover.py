@@ -13,13 +13,13 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos import lock
-from pytest_k8sha.fleet import recover
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters import recover
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import lock
 from pytest_k8sha.suites.undo_handlers import WAYS
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import CONTROLLER_TIMEOUT as AWAY
 from tests.kind import mesh_rig
@@ -42,14 +42,14 @@ LONGEST = 14.0
 DRIVER = """
 import json, sys
 from pathlib import Path
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core.settings import Settings
 from tests.kind import mesh_rig
 
 print("ready", flush=True)
@@ -90,7 +90,7 @@ def three(space: str, app: str = "web") -> list[dict[str, Any]]:
 class Driver:
     """A run of these experiments in a program of its own. It begins when it is told to."""
 
-    program: _process.Program
+    program: processes.Program
     log: Path
     word: Path
 
@@ -99,7 +99,7 @@ class Driver:
         word = log.with_suffix(".begin")
         words = [sys.executable, "-c", DRIVER, stage.ground.order, json.dumps(meant), word]
         env = {**os.environ, "K8SHA_STATE": str(settings.state)}
-        return cls(_process.start(words, log=log, env=env, cwd=ROOT, detached=True, die_with_parent=True), log, word)
+        return cls(processes.start(words, log=log, env=env, cwd=ROOT, detached=True, die_with_parent=True), log, word)
 
     def begin(self) -> None:
         """Returns when it begins: what it needs to start by itself is not part of the run."""
@@ -116,9 +116,9 @@ class Driver:
 def recovered(settings: Settings, stage: Stage, said: str, *, within: float = PROMISED) -> tuple[float, str]:
     """One `recover` takes back everything, in time, and a second one finds nothing; the seconds that it took, and with
     what."""
-    clock, words = _clock.Deadline(0), list[str]()
+    timer, words = clock.Deadline(0), list[str]()
     results = recover.recover(settings, Registry(), words.append, ways=WAYS)
-    took, told = clock.spent, "; ".join(words)
+    took, told = timer.spent, "; ".join(words)
     assert [result.remains for result in results if result.remains] == [], f"{said}\n{told}"
     assert recover.recover(settings, Registry(), lambda _: None, ways=WAYS) == []
     assert stage.cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
@@ -192,14 +192,14 @@ def test_a_driver_killed_at_any_moment(stage: Stage, settings: Settings, tmp_pat
         first = chance.randrange(len(found))
         return Driver.start(settings, stage, tmp_path / f"driver-{number}.log", found[first:] + found[:first])
 
-    took, following, whole = list[float](), prepared(0), _clock.Deadline(WITHIN)
+    took, following, whole = list[float](), prepared(0), clock.Deadline(WITHIN)
     for number in range(MOMENTS):
         if whole.passed:
             following.kill()
             break
-        driver, clock = following, _clock.Deadline(0)
+        driver, timer = following, clock.Deadline(0)
         stage.fresh(apps[number % len(apps)])
-        waited = clock.spent
+        waited = timer.spent
         driver.begin()
         driver.program.wait(chance.uniform(0.0, LONGEST))
         said = driver.kill()
@@ -211,6 +211,6 @@ def test_a_driver_killed_at_any_moment(stage: Stage, settings: Settings, tmp_pat
         last = [line for line in said.splitlines() if line.endswith(("began", "ended"))][-1:]
         sys.stderr.write(
             f"moment {number}: killed after {last}, recovered in {seconds:.1f} s: {told} "
-            f"({waited:.1f} s for fresh pods, {clock.spent:.1f} s in all)\n"
+            f"({waited:.1f} s for fresh pods, {timer.spent:.1f} s in all)\n"
         )
     sys.stderr.write(f"{len(took)} moments: recovered in {min(took):.1f} to {max(took):.1f} s\n")

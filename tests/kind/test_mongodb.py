@@ -12,21 +12,21 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.plan import ApplicationPlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.engine import Login
-from pytest_k8sha.databases.pod_database import PodDatabase, drop_journalled_tables
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.stores import SqlRefused
-from pytest_k8sha.probes.writes import Record
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, drop_journalled_tables
+from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability import database_replication
 from pytest_k8sha.systems.mongodb.session import SHARD_ROLES, MongoSession
 from tests import detection
@@ -172,9 +172,9 @@ class TestClients:
     def test_a_session_writes_to_the_primary_and_leaves_no_file(self, mixed: PodDatabase, client: str) -> None:
         cluster, payload = mixed.cluster, bytes(range(256)) * 20
         with closing(mixed.session("orders-0")) as primary, closing(mixed.session("orders-1")) as hidden:
-            started = _clock.now()
+            started = clock.now()
             assert primary.status().primary
-            figure(f"MongoDB: the first response through {client} took {_clock.now() - started:.1f} s")
+            figure(f"MongoDB: the first response through {client} took {clock.now() - started:.1f} s")
             replication = primary.replication()
             assert (replication.synchronous, replication.failover, replication.detection) == (False, False, 5)
             assert replication.setting.startswith("the implicit defaultWriteConcern is w: 1")
@@ -277,7 +277,7 @@ class TestDumpsAndDrills:
         orders = [{"_id": number, "item": f"item {number}", "total": number / 7} for number in range(5000)]
         command(database, {"insert": "orders", "documents": orders}, "shop")
         command(database, {"insert": "prices", "documents": [{"price": 2.5}]}, "shop")
-        _clock.pause(dump_trials.PROVABLE_AFTER)
+        clock.pause(dump_trials.PROVABLE_AFTER)
         jobs = dump_trials.DumpTrials(database.cluster, database.namespace)
         *_, cronjob = manifests.load([FIXTURES / "backup.yaml"], {"mongodb": image})
         scripts = GOOD_DUMPS | {name: script for name, (script, _) in BAD_DUMPS.items()}

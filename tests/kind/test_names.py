@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.probes import traffic_thresholds
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import cluster_dns
 from tests import detection
 from tests.kind.name_servers import set_up

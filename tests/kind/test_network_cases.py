@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.settings import bundled
-from pytest_k8sha.tenancy.network.agnhost import Agent
-from pytest_k8sha.tenancy.network.cases import PolicyTestBed
-from pytest_k8sha.tenancy.network.connectivity_matrix import Expected, Outcome
-from pytest_k8sha.tenancy.network.convergence import stopwatch
-from pytest_k8sha.tenancy.network.probe_pods import CONTROL
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent
+from pytest_k8sha.rules.tenancy.network.cases import PolicyTestBed
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Outcome
+from pytest_k8sha.rules.tenancy.network.convergence import stopwatch
+from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
 
 CASES = sorted(bundled("fixtures", "network").glob("*.yaml"))
 

@@ -12,26 +12,26 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.patches import merge
-from pytest_k8sha.model import Verdict, nonce
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.patches import merge
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Route
+from pytest_k8sha.rules.tenancy.network.probe_pods import usable_nodes
+from pytest_k8sha.rules.tenancy.network.survey import METADATA, ROUTES, Survey, clear, survey
+from pytest_k8sha.rules.tenancy.network.timing import judge_times
+from pytest_k8sha.rules.tenancy.template import establish
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy.network import CHECKS
 from pytest_k8sha.suites.tenancy.pod_startup_window import judge_alone, judge_window
 from pytest_k8sha.systems.kind.engine import Engine
-from pytest_k8sha.tenancy.network.connectivity_matrix import Route
-from pytest_k8sha.tenancy.network.probe_pods import usable_nodes
-from pytest_k8sha.tenancy.network.survey import METADATA, ROUTES, Survey, clear, survey
-from pytest_k8sha.tenancy.network.timing import judge_times
-from pytest_k8sha.tenancy.template import establish
-from pytest_k8sha.tenancy.tenant import Tenant
 from tests import detection
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
@@ -105,7 +105,7 @@ class Setups:
         return self.done[name]
 
     def _judge(self, names: Sequence[str], routes: Sequence[Route]) -> None:
-        clock = _clock.Deadline(0)
+        timer = clock.Deadline(0)
         shared = self._neighbour() if len(names) > 1 else None
         with ThreadPoolExecutor(AT_ONCE) as pool:
             made = list(pool.map(lambda name: self._make(name, shared), names))
@@ -123,7 +123,7 @@ class Setups:
                 clear(self.cluster, found)
         finally:
             for name in names:
-                self.matrix.seconds[name] = round(clock.spent / len(names), 1)
+                self.matrix.seconds[name] = round(timer.spent / len(names), 1)
             for tenant in tenants:
                 self.cluster.delete_namespace(tenant.namespace, wait=False)
 

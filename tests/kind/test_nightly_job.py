@@ -13,10 +13,10 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.integration import s3
 from tests.kind import kind_clusters
@@ -77,7 +77,7 @@ def shop(image: str) -> list[dict[str, Any]]:
 
 @pytest.fixture(scope="module")
 def site(engine: Engine, images: kind_clusters.Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    image = _process.run([kind_clusters.ROOT / "ci" / "image"], timeout=1800).stdout.strip()
+    image = processes.run([kind_clusters.ROOT / "ci" / "image"], timeout=1800).stdout.strip()
     with kind_clusters.fleet(tmp_path_factory.mktemp("nightly"), images.order("prod", nodes=1)) as fleet:
         cluster = fleet["prod"]
         cluster.apply(shop(images.probe))

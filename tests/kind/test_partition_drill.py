@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.settings import bundled
 from tests.kind import kind_drills
 from tests.kind.database_trials import figure
 from tests.kind.kind_clusters import Images

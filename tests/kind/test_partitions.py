@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.kube.execute import execute
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.spec import order
 from tests.kind import kind_clusters
 
 API = "10.96.0.1:443"

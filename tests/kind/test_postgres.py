@@ -10,15 +10,15 @@ from functools import partial
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.databases.dump_restore import DumpRestore
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases.engine import Login
-from pytest_k8sha.databases.operators import primary_of
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
+from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.disaster_recovery.databases.operators import primary_of
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites import undo_handlers
 from pytest_k8sha.suites.availability import database_replication
 from pytest_k8sha.systems.postgres import SYSTEM

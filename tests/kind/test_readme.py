@@ -8,9 +8,9 @@ import re
 import pytest
 import yaml
 
-from pytest_k8sha.databases.failover_verdict import TABLE
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
 from pytest_k8sha.systems.postgres import SYSTEM
 from tests.kind.example_project import DEV, team_in
 from tests.kind.kind_clusters import ROOT

@@ -10,18 +10,18 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.plan import ApplicationPlan
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.engine import Login
-from pytest_k8sha.databases.operators import Database, await_primary
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.providers.local.certs import Authority
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.disaster_recovery.databases.operators import Database, await_primary
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites import undo_handlers
 from pytest_k8sha.suites.availability import database_replication
 from pytest_k8sha.systems.redis import SYSTEM
@@ -109,7 +109,7 @@ def test_the_example_of_the_manual(three_nodes: Cluster, images: Images, tmp_pat
     manifest = Path(__file__).with_name("slow_redis.yaml").read_text()
     (home.work / "k8s" / "redis.yaml").write_text(manifest.replace("REDIS_IMAGE", database_trials.image("redis")))
     command = [sys.executable, "-m", "pytest", "--k8sha-cluster", images.order("east", nodes=3)]
-    output = _process.run(command, env=home.env, cwd=home.work, timeout=800, check=False).stdout
+    output = processes.run(command, env=home.env, cwd=home.work, timeout=800, check=False).stdout
     database_trials.figure(output)
     results = set(re.findall(r"(AVL-DBS-\d+)  .*\n.*severity \w+: ([a-z ]+)", output))
     assert results == {(f"AVL-DBS-{number:03}", "failed") for number in (3, 9, 11)}, output
@@ -232,13 +232,13 @@ def fill(found: RedisDatabase) -> None:
 @pytest.fixture(scope="module")
 def plans(trials: Trials, server_images: dict[str, str]) -> dict[str, ApplicationPlan]:
     fill(database(trials, SENTINEL))
-    old_enough = _clock.Deadline(dump_trials.PROVABLE_AFTER + 4)
+    old_enough = clock.Deadline(dump_trials.PROVABLE_AFTER + 4)
     [cronjob] = manifests.load([SYSTEM.fixtures / "backup.yaml"], server_images)
     jobs = dump_trials.DumpTrials(trials.cluster, SENTINEL.name)
     plans = {name: jobs.add(cronjob, name, script) for name, (script, _) in JOBS.items()}
     first, *others = plans.values()
     jobs.run(*others)
-    _clock.pause(old_enough.left)
+    clock.pause(old_enough.left)
     jobs.run(first)
     return plans
 

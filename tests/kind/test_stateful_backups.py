@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.plan import ApplicationPlan
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import LABEL_EXPIRES, LABEL_OWNER, LABEL_RUN, Finding, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.model import LABEL_EXPIRES, LABEL_OWNER, LABEL_RUN, Finding, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.restore import backup_cronjobs, dumps
 from pytest_k8sha.systems.postgres import SYSTEM as POSTGRES_SYSTEM
 from pytest_k8sha.systems.postgres.database import Postgres
@@ -53,7 +53,7 @@ BUSY = (
 DRIVER = """
 import json, sys
 from pathlib import Path
-from pytest_k8sha.backup.plan import ApplicationPlan
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.suites.restore import dumps
 from tests.kind import kind_clusters
 
@@ -145,7 +145,7 @@ def vault(kind_cluster: Cluster, postgres_image: str) -> Iterator[Vault]:
         for one in renamed(mutant, ("backup", "dumps"), space, {"postgres": postgres_image}):
             status = one.pop("status", None)
             if one["kind"] == "CronJob":  # its real controller runs none of them while the tests do
-                one["spec"]["schedule"] = f"15 {(_clock.wall().hour + 12) % 24} * * *"
+                one["spec"]["schedule"] = f"15 {(clock.wall().hour + 12) % 24} * * *"
             cluster.apply([one])
             if status:  # written as the controller writes it
                 path = {"subresource": "status"}
@@ -201,7 +201,7 @@ def test_a_killed_trial_leaves_nothing(vault: Vault, tmp_path: Path) -> None:
     order = f"vault=context,kubeconfig={state.kubeconfig},ceiling=disrupt,uid={vault.cluster.capabilities.uid}"
     plan = vault.plan(GOOD).model_dump_json()
     words = [sys.executable, "-c", DRIVER, str(tmp_path), order, plan]
-    driver = _process.start(words, log=tmp_path / "driver.log", cwd=kind_clusters.ROOT, die_with_parent=True)
+    driver = processes.start(words, log=tmp_path / "driver.log", cwd=kind_clusters.ROOT, die_with_parent=True)
     try:
         eventually(
             lambda: driver.code is not None or any(name.startswith("Job ") for name in vault.ours()),

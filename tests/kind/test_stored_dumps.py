@@ -13,20 +13,20 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.databases import scratch_pod
-from pytest_k8sha.backup.helper_pod import HOME
-from pytest_k8sha.backup.plan import ApplicationPlan
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.databases import operators
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.execute import Executed, execute
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.disaster_recovery.backup.databases import scratch_pod
+from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.postgres import SYSTEM
 from pytest_k8sha.systems.postgres.database import PostgresDatabase
 from pytest_k8sha.systems.postgres.psql import Psql
@@ -132,15 +132,15 @@ def shop(kind_cluster: Cluster, postgres_image: str) -> Iterator[Shop]:
         shop = Shop(DumpTrials(cluster, namespace), database, {}, {})
         shop.run("CREATE DATABASE shop", "postgres")
         shop.run(BEFORE)
-        provable = _clock.Deadline(PROVABLE_AFTER)
+        provable = clock.Deadline(PROVABLE_AFTER)
         backup = manifests.load([SYSTEM.fixtures / "backup.yaml"], values)
         for name, script in FORMATS.items():
             keys = {} if name in {"all", "custom", "gzip"} else {"database": "shop"}
             shop.plans[name] = shop.trials.add(backup[-1], name, script, **keys)
         for name, mutant in MUTANTS.items():
             shop.plans[name] = shop.trials.add(mutant.changed(backup)[-1], name, database="shop")
-        _clock.pause(provable.left + 2)
-        shop.dumped_at = _clock.now()
+        clock.pause(provable.left + 2)
+        shop.dumped_at = clock.now()
         shop.uploads = {"all": shop.output("pg_dumpall --clean | gzip"), "tar": shop.output("pg_dump -Ft shop")}
         shop.trials.run(*shop.plans.values())
         shop.run(AFTER)
@@ -204,7 +204,7 @@ def restore_objects(shop: Shop, minio: MinioServer, objects: dict[str, bytes], *
         client.create_bucket(Bucket=bucket)
         for key, content in objects.items():
             client.put_object(Bucket=bucket, Key=key, Body=content)
-    takes = _clock.now() - shop.dumped_at  # no Job shows when these dumps began
+    takes = clock.now() - shop.dumped_at  # no Job shows when these dumps began
     keys = {"cronjob": "backup-all", "bucket": bucket, "endpoint": minio.url, "takes": takes, **keys}
     return shop.trials.restore(ApplicationPlan(namespace=shop.trials.namespace, **keys))
 
@@ -275,7 +275,7 @@ def test_rows_are_dated_by_files_and_by_analyze(shop: Shop) -> None:
     shop.run("INSERT INTO quiet VALUES (2)\nINSERT INTO busy VALUES (2)\nCHECKPOINT", "dated")
     shop.shell("""cd /data/pg; touch -d '2 days ago' $(psql -Atc "SELECT pg_relation_filepath('quiet')" dated)""")
     plan = shop.plans["plain"].model_copy(update={"database": "dated"})
-    busy, yesterday = shop.database.digests(MEMBER, plan)["public.busy"], _clock.epoch() - 86400
+    busy, yesterday = shop.database.digests(MEMBER, plan)["public.busy"], clock.epoch() - 86400
     assert busy.created is not None
     assert [busy.created < yesterday, *(time < yesterday for _, time in busy.row_times)] == [True, True, False]
     with shop.database.sql(MEMBER, "dated") as sql:

@@ -10,19 +10,19 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import server
-from pytest_k8sha.workloads.model import is_ready
 from tests import detection
 from tests.integration import s3, velero_rig
 from tests.integration.velero_rig import Velero
@@ -87,7 +87,7 @@ def start_agent(velero: Velero, image: str, folder: Path) -> None:
     words: list[str | Path] = [program, "install", "--dry-run", "-o", "yaml", "--use-node-agent"]
     words += ["--kubeconfig", cluster.state.kubeconfig, "--no-default-backup-location", "--use-volume-snapshots=false"]
     words += ["--secret-file", keys, "--image", image, "--plugins", "none/none:1"]
-    made = yaml.safe_load(_process.run(words, timeout=60).stdout)["items"]
+    made = yaml.safe_load(processes.run(words, timeout=60).stdout)["items"]
     cluster.apply(one for one in made if one["kind"] in AGENT)
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.objects import is_ready, labels_of, name_of
-from pytest_k8sha.providers.local.nodes import accepts_pods
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
+from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif import comparison, random_setups
 from tests.integration.whatif.real_faults import LiveSetUp
 from tests.integration.whatif.source_objects import TIMEOUT, create

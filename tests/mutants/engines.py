@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from pytest_k8sha.cluster_comparison.engines import ClusterOverride, EachMember, customize_for_cluster, put
+from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, EachMember, customize_for_cluster, put
 
 
 class _Neglects(EachMember):

@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _process
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fix import Change
-from pytest_k8sha.providers.local.programs import Finder
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.fix import Change
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.reports.fix_text import command
-from pytest_k8sha.settings import DEFAULT_KUBERNETES, Settings
+from pytest_k8sha.rules.mutants import Mutant
 
 Json = dict[str, Any]
 
@@ -51,7 +51,7 @@ def apply(fixes: Iterable[Change], kubeconfig: str | Path) -> None:
     env = {**os.environ, "KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(Path(kubeconfig).parent / "kubectl-cache")}
     env["PATH"] = f"{Path(kubectl).parent}{os.pathsep}{env['PATH']}"
     for line in map(command, fixes):
-        done = _process.run(["sh", "-c", line], env=env, timeout=120, check=False)
+        done = processes.run(["sh", "-c", line], env=env, timeout=120, check=False)
         assert done.code == 0, f"{line}\n{done.stderr}"
 
 

@@ -11,10 +11,10 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.cluster_comparison.cluster_status import LEADERS
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import LEADERS
 
 HELD = 1.2
 """Seconds that the slow path holds each answer back."""
@@ -105,7 +105,7 @@ def relay(port: int, *, host: str = "127.0.0.1", own: int = 0, wait: float = 0.0
         def carry(source: socket.socket, sink: socket.socket, held: float) -> None:
             with contextlib.suppress(OSError):
                 while piece := source.recv(65536):
-                    _clock.pause(held)
+                    clock.pause(held)
                     sink.sendall(piece)
             for one in (source, sink):
                 with contextlib.suppress(OSError):

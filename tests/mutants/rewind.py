@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.etcd import snapshot, trial
 
 PATIENCE = 300.0

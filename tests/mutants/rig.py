@@ -15,19 +15,19 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.mutants import Mutant, union
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import FleetSpec
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import FleetSpec
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.mutants import Mutant, union
 from tests.integration import s3
 from tests.matrix import Matrix
 from tests.mutants import fleets, setups
@@ -244,7 +244,7 @@ class Rig:
         The names all lead to the one rig, which is told of under each of them. What the run made stays until the rig
         goes: to sweep thirty namespaces costs more than to judge them.
         """
-        clock = _clock.Deadline(TIMEOUT + 20 * len(mutants))
+        deadline = clock.Deadline(TIMEOUT + 20 * len(mutants))
         folder = self.folder / f"batch-{secrets.token_hex(3)}"
         clusters, nodes, names = {}, [], {}
         for number, mutant in enumerate(mutants):
@@ -267,12 +267,12 @@ class Rig:
             nodes += [f"{self.nodes[check]}[{name}]" for check in mutant.checks]
         try:
             results, output, code = self._pytest(
-                folder, {"clusters": clusters}, nodes, clock, ["--k8sha-keep", "always"]
+                folder, {"clusters": clusters}, nodes, deadline, ["--k8sha-keep", "always"]
             )
         finally:
             for name in names:
                 shutil.rmtree(self.settings.fleets / name)
-        seconds = clock.spent / len(mutants)
+        seconds = deadline.spent / len(mutants)
         return {
             names[name]: Outcome(seconds, [r for r in results if r["cluster"] == name], output, code) for name in names
         }
@@ -285,7 +285,7 @@ class Rig:
     def fleets(self, mutants: list[Mutant]) -> dict[str, Outcome]:
         """Mutants of the fleet, judged by one run: a good cluster, a broken one, and the contexts that are wrong."""
         whole = union(mutants)
-        clock = _clock.Deadline(TIMEOUT)
+        deadline = clock.Deadline(TIMEOUT)
         folder = self.folder / f"fleet-{secrets.token_hex(3)}"
         folder.mkdir()
         good = ClusterState.load(self.settings.fleets / self._made("failover").result())
@@ -301,10 +301,10 @@ class Rig:
                 )
             with fleets.contexts(folder, self._cluster(good), Path(broken.kubeconfig), whole.contexts) as orders:
                 nodes = [self.nodes[check] for check in whole.checks]
-                results, output, code = self._pytest(folder, {"clusters": orders}, nodes, clock, [])
+                results, output, code = self._pytest(folder, {"clusters": orders}, nodes, deadline, [])
         finally:
             self.keeper.drop(west)
-        seconds = clock.spent / len(mutants)
+        seconds = deadline.spent / len(mutants)
         # Each counts for its own checks alone: what another one of the fleet broke is no merit of it.
         return {
             mutant.name: Outcome(seconds, [r for r in results if r["check"] in mutant.checks], output, code)
@@ -322,7 +322,7 @@ class Rig:
 
     def run(self, suite: str, mutant: Mutant, checks: list[str]) -> Outcome:
         """Runs pytest in a process of its own on the mutated set-up; ``checks`` empty means all."""
-        clock = _clock.Deadline(TIMEOUT)
+        deadline = clock.Deadline(TIMEOUT)
         unique = f"{mutant.name[:16].rstrip('-')}-{secrets.token_hex(3)}"
         folder = self.folder / unique
         folder.mkdir()
@@ -350,14 +350,14 @@ class Rig:
         if suite == "failover":
             clusters["second"] = {"provider": "local", **options}
         try:
-            results, output, code = self._pytest(folder, {"clusters": clusters}, nodes, clock, mutant.options)
+            results, output, code = self._pytest(folder, {"clusters": clusters}, nodes, deadline, mutant.options)
         finally:
             if mutant.faults:
                 self.keeper.drop(name)
-        return Outcome(clock.spent, results, output, code)
+        return Outcome(deadline.spent, results, output, code)
 
     def _pytest(
-        self, folder: Path, fleet: dict[str, Any], nodes: list[str], clock: _clock.Deadline, more: list[str]
+        self, folder: Path, fleet: dict[str, Any], nodes: list[str], deadline: clock.Deadline, more: list[str]
     ) -> tuple[list[dict[str, Any]], str, int]:
         """A run as a user starts it; returns its results, its output and its exit code."""
         (folder / "fleet.yaml").write_text(yaml.safe_dump(fleet))
@@ -370,7 +370,7 @@ class Rig:
         env = {**os.environ, "K8SHA_STATE": str(self.settings.state)}
         env |= {name.upper(): value for name, value in s3.KEYS.items()}
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [str(ROOT), env.get("PYTHONPATH")]))
-        done = _process.run(argv, env=env, cwd=ROOT, timeout=clock.left, check=False)
+        done = processes.run(argv, env=env, cwd=ROOT, timeout=deadline.left, check=False)
         lines = hash_chain.read(record).lines if record.exists() else []
         results = [line["data"] for line in lines if line["kind"] == "result"]
         return results, done.stdout + done.stderr, done.code

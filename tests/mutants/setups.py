@@ -17,16 +17,16 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.manifests import backup
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.manifests import Manifest
-from pytest_k8sha.probes import canary
-from pytest_k8sha.providers.local.certs import Authority
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.manifests import Manifest
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests import backup
+from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.etcd import snapshot
 from tests.integration import s3
 from tests.mutants.outcome import SHOP
@@ -134,7 +134,7 @@ class Setups:
         for name in (name for name in SNAPSHOTS if name in text):
             shutil.copy(self.snapshots / name, backups)
             made = (self.snapshots / name).stat().st_mtime
-            eventually(lambda made=made: _clock.epoch() - made > OLD, what="the snapshot is old", timeout=3 * OLD)
+            eventually(lambda made=made: clock.epoch() - made > OLD, what="the snapshot is old", timeout=3 * OLD)
         if "/manifests" in text:
             shutil.copytree(self.backups / "manifests", backups / "manifests")
         if "/store" in text:
@@ -164,7 +164,7 @@ class Setups:
         target.mkdir(mode=0o700)
         cluster = self._vault()
         cluster.apply(manifests.load([FIXTURES / "restore" / "vault.yaml"]))
-        _clock.pause(2)  # an object of the same second may be younger than the backup
+        clock.pause(2)  # an object of the same second may be younger than the backup
         backup.make(cluster, target / "manifests")
         return target
 
@@ -208,7 +208,7 @@ def _store(folder: Path) -> None:
     for day in range(32):
         file = folder / f"day-{day:02}.tar"
         file.write_bytes(b"x" * (2000 - day))
-        moment = _clock.epoch() - 60 - day * 86400
+        moment = clock.epoch() - 60 - day * 86400
         os.utime(file, (moment, moment))
 
 

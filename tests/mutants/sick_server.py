@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from pytest_k8sha.providers.local.certs import Authority, write
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
 
 KINDS = {"500": 0.4, "429": 0.35, "reset": 0.2, "hang": 0.05}
 """The faults by their share; a hang costs its client the whole time-out."""

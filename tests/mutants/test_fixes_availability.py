@@ -18,18 +18,18 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.errors import WaitTimeout
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.changes import create
-from pytest_k8sha.model import Impact
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.changes import create
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability import cluster_dns
 from tests.mutants import fix_proof, setups
 from tests.mutants.fix_proof import Json
@@ -117,7 +117,7 @@ def _run(cluster: Cluster, out: Path, *arguments: str) -> list[Json]:
     """The failed findings in the record of a read-only `k8sha run`."""
     target = f"--cluster=proof=context,kubeconfig={cluster.state.kubeconfig}"
     argv = [sys.executable, "-m", "pytest_k8sha.cli", "run", target, "--impact=observe", f"--out={out}", *arguments]
-    done = _process.run(argv, cwd=out.parent, timeout=300, check=False)
+    done = processes.run(argv, cwd=out.parent, timeout=300, check=False)
     assert done.code in {0, 1}, done.stdout + done.stderr
     results = [line["data"] for line in hash_chain.read(out / "record.jsonl").lines if line["kind"] == "result"]
     assert not [result["reason"] for result in results if re.match(r"\w+Error: ", result["reason"])]

@@ -16,18 +16,18 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants, rights
-from pytest_k8sha.checks.catalogue import SUITES, Catalogue
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Impact, Run, nonce
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.safety import hash_chain
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.fixes.pod_security import meets
-from pytest_k8sha.tenancy.tenant import Tenant
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Impact, Run, nonce
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules import mutants, permissions
+from pytest_k8sha.rules.catalogue import SUITES, Catalogue
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.fixes.pod_security import meets
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from tests.conftest import kept
 from tests.mutants import fix_proof
 from tests.mutants.fix_proof import Json
@@ -154,7 +154,7 @@ def observe(folder: Path, kubeconfig: Path, checks: list[str]) -> list[Json]:
     out = folder / nonce("out")
     target = f"--cluster=prod=context,kubeconfig={kubeconfig},tenants=existing:{folder / 'tenants.yaml'}"
     argv = [str(Path(sys.executable).with_name("k8sha")), "run", target, f"--out={out}", f"--check={','.join(checks)}"]
-    done = _process.run(argv, env=dict(os.environ), cwd=folder, timeout=600, check=False)
+    done = processes.run(argv, env=dict(os.environ), cwd=folder, timeout=600, check=False)
     assert done.code == 1, done.stdout + done.stderr
     results = [line["data"] for line in hash_chain.read(out / "record.jsonl").lines if line["kind"] == "result"]
     assert not [(r["check"], r["unfinished"]) for r in results if r.get("unfinished")]
@@ -171,7 +171,7 @@ def login(cluster: Cluster, folder: Path) -> Path:
     """A kubeconfig with exactly the role that `k8sha rbac` prints."""
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "check", "namespace": "kube-system"}}
     subject = {"kind": "ServiceAccount", **account["metadata"]}  # type: ignore[dict-item]
-    role = rights.cluster_role("check", rights.rules([*SUITES.values()]))
+    role = permissions.cluster_role("check", permissions.rules([*SUITES.values()]))
     cluster.apply([account, role, binding("check", "", "check", subject)])
     path = "/api/v1/namespaces/kube-system/serviceaccounts/check/token"
     config = yaml.safe_load(Path(cluster.state.kubeconfig).read_text())

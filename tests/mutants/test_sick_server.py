@@ -15,19 +15,19 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import Catalogue, CheckSpec, spec_of
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.tenancy.models.namespace import NamespaceModel
-from pytest_k8sha.tenancy.models.registry import Models
-from pytest_k8sha.tenancy.usage import Thresholds
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue, CheckSpec, spec_of
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.rules.tenancy.usage import Thresholds
 from tests.mutants.sick_server import SickServer
 
 if TYPE_CHECKING:
@@ -164,15 +164,15 @@ def test_a_sick_server_turns_no_verdict(ward: Ward, monkeypatch: pytest.MonkeyPa
     for method in (Client.request, Client.answer):
         monkeypatch.setitem(method.__kwdefaults__, "timeout", TIME_OUT)
     ward.sick.share = SHARE
-    clock = _clock.Deadline(SECONDS)
+    deadline = clock.Deadline(SECONDS)
     with ThreadPoolExecutor(HANDS) as pool:
-        answers = list(pool.map(lambda job: None if clock.passed else ward.verdict(job), jobs))
+        answers = list(pool.map(lambda job: None if deadline.passed else ward.verdict(job), jobs))
     done = [(job, *answer) for job, answer in zip(jobs, answers, strict=True) if answer]
     wrong = [
         f"{job.spec.id} on {job.setup}: {verdict}: {why}" for job, verdict, why in done if verdict not in job.right
     ]
     counted = {str(v): sum(verdict is v for _, verdict, _ in done) for v in Verdict}
-    told = f"{len(done)} of {len(jobs)} checks judged in {clock.spent:.0f} s: {counted}"
+    told = f"{len(done)} of {len(jobs)} checks judged in {deadline.spent:.0f} s: {counted}"
     sys.stdout.write(f"\n{told}; {ward.sick.served} requests, faults {dict(ward.sick.faults)}\n")
     assert not wrong, "\n".join(wrong)
     assert ward.sick.faults.keys() == {"500", "429", "reset", "hang"}

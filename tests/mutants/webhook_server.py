@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.providers.local.certs import Authority, write
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
 
 FORBIDDEN = "example.com/forbidden"
 """A label that the webhook refuses."""

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.fleet.runs import ENDING
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.clusters.runs import ENDING
+from pytest_k8sha.core.safety import hash_chain
 from tests.child import LIGHT
 
 if TYPE_CHECKING:
@@ -18,7 +18,12 @@ if TYPE_CHECKING:
 
 # pytester forgets what a run in this process imported, and a class that is imported twice is two classes.
 for _name in (
-    *("kubernetes.client", "kubernetes.config", "pytest_k8sha.kube.client", "pytest_k8sha.providers.registry"),
+    *(
+        "kubernetes.client",
+        "kubernetes.config",
+        "pytest_k8sha.clusters.kube.client",
+        "pytest_k8sha.clusters.providers.registry",
+    ),
     *("pytest_k8sha.reports.html", "pytest_k8sha.reports.terminal", "pytest_k8sha.plugin.parametrise"),
     *(f"pytest_k8sha.plugin.{name}" for name in ("html", "live", "provision", "results", "tools", "trials", "xdist")),
 ):

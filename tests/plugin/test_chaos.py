@@ -125,7 +125,7 @@ def test_an_objective_that_is_not_kept_fails(real: Inner) -> None:
 
 
 LITMUS = """
-from pytest_k8sha.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 
 class Litmus:
     '''Another project's engine: it takes a ConfigMap away, and puts it back.'''
@@ -146,7 +146,7 @@ def pytest_k8sha_chaos_engines(config):
 """
 
 MADE = """
-from pytest_k8sha.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import order
 
 def of(group):
     return order("hunt", "apply", manifest={"object": {"apiVersion": f"{group}/v1", "kind": "ChaosEngine"}})

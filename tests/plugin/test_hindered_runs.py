@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.safety import hash_chain
 
 if TYPE_CHECKING:
     from tests.plugin.conftest import Inner

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.wait import eventually
 from tests.child import LIGHT, heeding
 
 if TYPE_CHECKING:
@@ -20,9 +20,9 @@ PROVIDER = '''
 import json, pathlib
 from pydantic import BaseModel, ConfigDict
 from pytest_k8sha import _clock, _wait
-from pytest_k8sha.errors import EnvironmentFailure, StartFailed
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import ClusterState
+from pytest_k8sha.core.errors import EnvironmentFailure, StartFailed
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.clusters.providers.base import ClusterState
 
 LOG = pathlib.Path(__file__).parent / "provider.log"
 
@@ -212,12 +212,12 @@ def test_leftover(hollow: Inner) -> None:
     assert len(hollow.left()) == 1
 
 
-def start(inner: Inner, *args: str, nohup: bool = False) -> tuple[_process.Program, Path]:
+def start(inner: Inner, *args: str, nohup: bool = False) -> tuple[processes.Program, Path]:
     """Pytest as a process of its own, and the file of what it says."""
     output = inner.pytester.path / "output.txt"
     argv = [sys.executable, "-m", "pytest", *LIGHT, "--k8sha-out=out", *args]
     with heeding(signal.SIGHUP, ignored=nohup):
-        return _process.start(argv, log=output, cwd=inner.pytester.path, detached=True), output
+        return processes.start(argv, log=output, cwd=inner.pytester.path, detached=True), output
 
 
 def assert_ended(inner: Inner) -> None:
@@ -285,7 +285,7 @@ def test_a_terminal_that_is_closed(hollow: Inner, workers: list[str]) -> None:
     hollow.write(HOLDS, conftest=PROVIDER)
     argv = [sys.executable, "-m", "pytest", *LIGHT, "--k8sha-out=out", "--k8sha-cluster=east=hollow", *workers]
     with heeding(signal.SIGHUP):
-        _process.run([sys.executable, "-c", TERMINAL, *argv], timeout=120, cwd=hollow.pytester.path)
+        processes.run([sys.executable, "-c", TERMINAL, *argv], timeout=120, cwd=hollow.pytester.path)
     assert (hollow.pytester.path / "undone").exists()
     assert_ended(hollow)
 

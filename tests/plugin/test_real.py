@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha import _process
+from pytest_k8sha.core import processes
 from tests.plugin.conftest import HEAD
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ FIXTURES = """
 @pytest.fixture(autouse=True)
 def unhurried(monkeypatch):
     # All of a diagnosis is wanted, and a busy machine is slow to get there.
-    monkeypatch.setattr("pytest_k8sha.tenancy.diagnostics.BUDGET", 60.0)
+    monkeypatch.setattr("pytest_k8sha.rules.tenancy.diagnostics.BUDGET", 60.0)
 
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "b"}}
 
@@ -89,7 +89,7 @@ def objects(kept: KeptCluster) -> set[str]:
     for kind in ("namespaces", "priorityclasses"):
         argv = ["kubectl", "--kubeconfig", kept.kubeconfig, "get", kind, "-o", "json"]
         binary = kept.settings.bin_dir / "kubectl" if kept.settings.bin_dir else Path("kubectl")
-        done = _process.run([binary, *argv[1:]], timeout=60)
+        done = processes.run([binary, *argv[1:]], timeout=60)
         items = [item["metadata"] for item in json.loads(done.stdout)["items"]]
         found |= {f"{kind}/{meta['name']}" for meta in items if not meta.get("deletionTimestamp")}
     return found
@@ -278,8 +278,8 @@ def test_namespaces_end_in_the_background_and_one_that_does_not_is_told(
 ) -> None:
     """The run does not wait for them after ordinary tests. Their journal stays until a later run finds them gone; what
     is still there when it should not be is told by that run, and `k8sha recover` knows of it."""
-    from pytest_k8sha.fleet import recover
-    from pytest_k8sha.providers.registry import Registry
+    from pytest_k8sha.clusters import recover
+    from pytest_k8sha.clusters.providers.registry import Registry
 
     real.write(ENDS.replace("FINALIZERS", "['example.com/stays']"))
     marks = f"*/{recover.ENDING}"
@@ -291,7 +291,7 @@ def test_namespaces_end_in_the_background_and_one_that_does_not_is_told(
     real.run(apart=True).stdout.fnmatch_lines([late])
     kubectl = [local_cluster.settings.bin_dir / "kubectl" if local_cluster.settings.bin_dir else "kubectl"]
     kubectl += ["--kubeconfig", local_cluster.kubeconfig]
-    listed = _process.run(
+    listed = processes.run(
         [*kubectl, "get", "configmap", "-A", "--field-selector=metadata.name=m", "-o", "json"], timeout=60
     )
     for item in json.loads(listed.stdout)["items"]:
@@ -304,7 +304,7 @@ def test_namespaces_end_in_the_background_and_one_that_does_not_is_told(
             "-p",
             '{"metadata":{"finalizers":null}}',
         ]
-        _process.run([*kubectl, *patch], timeout=60)
+        processes.run([*kubectl, *patch], timeout=60)
     assert all(not one.remains for one in recover.recover(local_cluster.settings, Registry(), lambda _: None))
     assert not mark.parent.exists()
 
@@ -346,7 +346,7 @@ def test_limit_of_the_run(real: Inner) -> None:
     """--k8sha-impact lowers what may be done, in the guard as well."""
     real.write("""
 def test_guard(cluster):
-    from pytest_k8sha.errors import ImpactRefused
+    from pytest_k8sha.core.errors import ImpactRefused
     with pytest.raises(ImpactRefused):
         cluster.resource("v1", "Namespace").create({"metadata": {"name": "never"}})
 """)
@@ -364,7 +364,7 @@ def test_a(judge, cluster):
 @check("TST-DIE-002", "t", severity="high", impact="observe")
 def test_b(judge, cluster):
     import os, signal
-    from pytest_k8sha._process import ProcessId
+    from pytest_k8sha.core.processes import ProcessId
     supervisor = ProcessId(**cluster.state.details["supervisor"])
     assert supervisor.end(20)
     cluster.client.get("/version")
@@ -397,9 +397,9 @@ def test_b(run):
 
 def test_keep(inner: Inner, local_cluster: KeptCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """--k8sha-keep=failure keeps the clusters of a run that failed, and only of that."""
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.core.settings import Settings
 
     inner.write("def test_a(cluster): assert cluster.name != 'bad'\n")
     settings = Settings.from_environment()

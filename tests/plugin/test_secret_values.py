@@ -5,9 +5,9 @@ from __future__ import annotations
 import base64
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.model import Run
 
 if TYPE_CHECKING:
     from pathlib import Path

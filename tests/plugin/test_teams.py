@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.model import nonce
+from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
     from tests.plugin.conftest import Inner

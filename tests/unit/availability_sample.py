@@ -11,13 +11,13 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.probes import summary
-from pytest_k8sha.probes.objective import Objective
-from pytest_k8sha.probes.outage import Fault, Outage
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.probes.target import Target
-from pytest_k8sha.safety.hash_chain import Record
+from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.faults.probes import summary
+from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.judge import Judge
 
 
 @dataclass

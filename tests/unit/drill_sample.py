@@ -7,12 +7,22 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 from unittest.mock import patch
 
-from pytest_k8sha import _clock
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.continuity.drill_record import Attachment, Cause, Diagnosis, End, Event, Objective, People, Plan, Step
-from pytest_k8sha.continuity.drill_record import DrillFinding as Finding
-from pytest_k8sha.model import Verdict, nonce
-from pytest_k8sha.safety.hash_chain import Record
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+    Attachment,
+    Cause,
+    Diagnosis,
+    End,
+    Event,
+    Objective,
+    People,
+    Plan,
+    Step,
+)
+from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -70,7 +80,7 @@ def write_drill(
         return started + timedelta(seconds=seconds)
 
     def write(seconds: float, entry: drill_record.Entry) -> None:
-        clock.return_value = at(seconds)
+        deadline.return_value = at(seconds)
         drill_record.append(record, drill, entry)
 
     def step(index: int, start: float, duration: float, **fields: Any) -> None:
@@ -79,7 +89,10 @@ def write_drill(
 
     drill, verdict, reason = nonce("drill"), Verdict.INCONCLUSIVE, "the drill did not reach its end"
     findings: tuple[Finding, ...] = ()
-    with patch.object(_clock, "wall", return_value=started) as clock, Record(folder / "record.jsonl", drill) as record:
+    with (
+        patch.object(clock, "wall", return_value=started) as deadline,
+        Record(folder / "record.jsonl", drill) as record,
+    ):
         (folder / "drill.yaml").write_bytes(SOURCE)
         record.append("run.start", {"clusters": ["east"]})
         write(0, Plan.model_validate({**dict(PLAN), **plan}))

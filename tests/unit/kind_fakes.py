@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.providers.base import Request
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.providers.base import Request
+from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.systems.kind.options import KindOptions
 
 DOCKER = r"""#!/bin/sh

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha import reports
-from pytest_k8sha.fix import Change, Fix
-from pytest_k8sha.safety.hash_chain import Record
+from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.safety.hash_chain import Record
 from tests.unit.report_sample import cluster
 
 TEAMS = ("payments", "storefront", "data")

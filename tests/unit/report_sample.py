@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.safety.hash_chain import Record
+from pytest_k8sha.core.safety.hash_chain import Record
 
 START = "2026-03-02T08:{minute:02d}:{second:02d}.000+00:00"
 

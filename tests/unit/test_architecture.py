@@ -1,4 +1,4 @@
-"""The structure holds: imports go down the layers, and each seam has one owner."""
+"""The structure holds: no import cycles, and each side effect has one owner."""
 
 from __future__ import annotations
 
@@ -8,62 +8,6 @@ from functools import cache
 from pathlib import Path
 
 PACKAGE = Path(__file__).parents[2] / "pytest_k8sha"
-
-LAYERS = [
-    ["systems", "extension"],
-    ["cli", "plugin"],
-    ["drills"],
-    ["nightly"],
-    ["evidence", "reports"],
-    ["service_tests"],
-    ["suites"],
-    [
-        "whatif",
-        "lint",
-        "monitoring",
-        "failover",
-        "cluster_comparison",
-        "backup",
-        "databases",
-        "meshes",
-        "continuity",
-        "chaos",
-        "probes",
-        "tenancy",
-        "workloads",
-    ],
-    ["checks", "fleet", "cluster_verbs", "providers"],
-    ["lint_engine", "notifications", "kube", "safety"],
-    [
-        "_registry",
-        "_plan_file",
-        "_durations",
-        "_files",
-        "_temporary",
-        "settings",
-        "_http",
-        "_wait",
-        "_lambda",
-        "_lazy",
-        "_gc",
-        "_orphans",
-        "_process",
-        "_signals",
-        "_clock",
-        "_yaml",
-        "_limits",
-        "_text",
-        "_commands",
-        "_addresses",
-        "model",
-        "fix",
-        "errors",
-        "_moved",
-    ],
-]
-"""The highest layer first; within a layer an import goes from left to right only (docs/adr/0001)."""
-
-RANK = {name: (layer, place) for layer, names in enumerate(LAYERS) for place, name in enumerate(names)}
 
 MODULES = sorted(p for p in PACKAGE.rglob("*.py") if "_data" not in p.parts)
 
@@ -76,19 +20,13 @@ NAMES = {
 SEAMS = {
     "pytest": {"plugin/"},
     "_pytest": set(),
-    "time": {"_clock.py"},
-    "subprocess": {"_process.py"},
-    "kubernetes": {"kube/"},
-    "urllib3": {"kube/client.py", "kube/tls.py", "providers/local/download.py"},
+    "time": {"core/clock.py"},
+    "subprocess": {"core/processes.py"},
+    "kubernetes": {"clusters/kube/"},
+    "urllib3": {"clusters/kube/client.py", "clusters/kube/tls.py", "clusters/providers/local/download.py"},
     "requests": set(),
 }
 """Which files may import what; a name that ends in / stands for a folder."""
-
-
-def room(path: Path) -> str:
-    """The package or module directly below `pytest_k8sha` that a file belongs to."""
-    first = path.relative_to(PACKAGE).parts[0]
-    return first.removesuffix(".py")
 
 
 def with_words(pattern: str) -> list[Path]:
@@ -130,23 +68,11 @@ def imports(path: Path) -> list[tuple[str, int, bool]]:
     return found
 
 
-def test_imports_only_go_down() -> None:
-    """No module imports one of a higher layer, nor one that stands left of it in its own layer; types count too."""
-    wrong = []
-    for path in MODULES:
-        here = room(path)
-        if here == "__init__":  # the package's own module only names what is public, and imports it on use
-            continue
-        assert here in RANK, f"{here} has no layer: give it one in this test and in docs/architecture.md"
-        for name, line, _ in imports(path):
-            parts = name.split(".")
-            if parts[0] != "pytest_k8sha" or len(parts) == 1 or parts[1] in {here, "__version__"}:
-                continue
-            there = parts[1]
-            assert there in RANK, f"{path}:{line} imports {name}, which has no layer"
-            if RANK[there] < RANK[here]:
-                wrong.append(f"{path.relative_to(PACKAGE)}:{line} ({here}) imports {name} ({there})")
-    assert not wrong, "\n".join(wrong)
+def test_there_are_at_most_twelve_packages() -> None:
+    """Besides `_compat`. The order of their imports is in ``[tool.importlinter]`` of pyproject.toml."""
+    packages = {path.parent.name for path in PACKAGE.glob("*/__init__.py")} - {"_compat"}
+    assert len(packages) <= 12
+    assert {path.name for path in PACKAGE.glob("*.py")} == {"__init__.py", "extension.py"}
 
 
 def test_no_modules_import_each_other() -> None:
@@ -166,8 +92,8 @@ def test_no_modules_import_each_other() -> None:
 
 
 def test_each_seam_has_one_owner() -> None:
-    """Only `_clock` reads the clock, only `_process` starts programs, only `plugin/` imports pytest, only `kube/` the
-    Kubernetes client."""
+    """Only `core.clock` reads the clock, only `core.processes` starts programs, only `plugin/` imports pytest, only
+    `kube/` the Kubernetes client."""
     wrong = []
     for path in MODULES:
         relative = str(path.relative_to(PACKAGE))
@@ -183,14 +109,14 @@ def test_each_seam_has_one_owner() -> None:
 def test_modules_stay_small() -> None:
     """One noun a module: none has more than 420 lines."""
     sizes = {str(path.relative_to(PACKAGE)): len(path.read_text().splitlines()) for path in MODULES}
-    sizes = {name: lines for name, lines in sizes.items() if not name.startswith("_moved/")}  # tables
+    sizes = {name: lines for name, lines in sizes.items() if not name.startswith("_compat/")}  # tables
     assert {name: lines for name, lines in sizes.items() if lines > 420} == {}
 
 
 def test_only_the_client_sends_requests() -> None:
     """The connection pool of the Kubernetes client is used in one module."""
     users = [str(p.relative_to(PACKAGE)) for p in MODULES if "pool_manager" in p.read_text()]
-    assert users == ["kube/client.py"]
+    assert users == ["clusters/kube/client.py"]
 
 
 def test_no_state_in_module_globals() -> None:
@@ -205,7 +131,7 @@ def test_no_state_in_module_globals() -> None:
 
 
 def test_only_the_clock_module_asks_for_the_date() -> None:
-    """`datetime` may be used for parsing and arithmetic, but ``now``, ``utcnow`` and ``today`` only in `_clock`."""
+    """`datetime` may be used for parsing and arithmetic, but ``now``, ``utcnow`` and ``today`` only in `core.clock`."""
     wrong = [
         f"{path.relative_to(PACKAGE)}:{node.lineno}"
         for path in with_words(r"\b(datetime|date)\s*\.\s*(now|utcnow|today)\b")
@@ -215,42 +141,42 @@ def test_only_the_clock_module_asks_for_the_date() -> None:
         and isinstance(node.value, ast.Name)
         and node.value.id in {"datetime", "date"}
     ]
-    assert {w.split(":")[0] for w in wrong} <= {"_clock.py"}, "\n".join(wrong)
+    assert {w.split(":")[0] for w in wrong} <= {"core/clock.py"}, "\n".join(wrong)
 
 
 def test_recover_knows_every_temporary_folder() -> None:
-    """Only `_temporary` creates one. The others ask for the name of TMPDIR, or write a file that has no name."""
+    """Only `core.temporary` creates one. The others ask for the name of TMPDIR, or write a file that has no name."""
     uses = {
         (str(path.relative_to(PACKAGE)), name)
         for path in with_words(r"\btempfile\b")
         for name in re.findall(r"\btempfile(?:\.| import | as )(\w+)", path.read_text())
     }
     assert uses == {
-        ("_temporary.py", "gettempdir"),
-        ("_files.py", "gettempdir"),
+        ("core/temporary.py", "gettempdir"),
+        ("core/files.py", "gettempdir"),
         ("plugin/xdist.py", "gettempdir"),
         ("cli/pytest_process.py", "TemporaryFile"),
     }
 
 
 def test_every_program_dies_with_its_parent() -> None:
-    """`_process.run` and `interactive` always have a watchdog. The supervisor of a cluster and the sender of a probe
-    watch their parent themselves."""
+    """`core.processes.run` and `interactive` always have a watchdog. The supervisor of a cluster and the sender of a
+    probe watch their parent themselves."""
     unwatched = {
         str(path.relative_to(PACKAGE))
-        for path in with_words(r"_process\.start\(")
+        for path in with_words(r"processes\.start\(")
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Call)
-        and ast.unparse(node.func) == "_process.start"
+        and ast.unparse(node.func) == "processes.start"
         and "die_with_parent=True" not in map(ast.unparse, node.keywords)
     }
-    assert unwatched == {"providers/local/provider.py", "probes/availability.py"}
+    assert unwatched == {"clusters/providers/local/provider.py", "faults/probes/availability.py"}
     other_ways = r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
-    assert with_words(rf"{other_ways}|_process import [^\n]*\bstart\b") == []
+    assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == []
 
 
 def test_files_are_replaced_in_one_place() -> None:
-    """`_files` alone names the file that takes another's place. A run's folder is no file, and a download keeps what it
-    has, to go on with it."""
+    """`core.files` alone names the file that takes another's place. A run's folder is no file, and a download keeps
+    what it has, to go on with it."""
     users = {str(p.relative_to(PACKAGE)) for p in with_words(r"mkstemp|\.part\"")}
-    assert users == {"_files.py", "fleet/run.py", "providers/local/download.py"}
+    assert users == {"core/files.py", "clusters/run.py", "clusters/providers/local/download.py"}

@@ -10,9 +10,9 @@ from urllib.parse import quote
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.model import METADATA_SERVICE
-from pytest_k8sha.tenancy.network.agnhost import dial
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import METADATA_SERVICE
+from pytest_k8sha.rules.tenancy.network.agnhost import dial
 from tests.boundary import pods
 from tests.boundary.sitecustomize import REFUSED, OutsideRefused, is_inside, nothing_refused, watch
 
@@ -62,7 +62,7 @@ def test_what_stays_inside_is_let_through(told: Path) -> None:
 def test_children_are_under_the_same_rule(told: Path) -> None:
     """Python puts the guard into each child at its start: the event alone is raised, and there is no socket."""
     code = f"import sys; sys.audit('socket.connect', None, ('{OUTSIDE}', 80))"
-    done = _process.run([sys.executable, "-c", code], timeout=60, check=False)
+    done = processes.run([sys.executable, "-c", code], timeout=60, check=False)
     assert done.code == 1
     assert "OutsideRefused" in done.stderr
     assert OUTSIDE in told.read_text()

@@ -16,9 +16,9 @@ from ci import history, lanes, rotation
 from ci.lane_run import LaneRun
 from ci.lanes import Lane
 from ci.scheduler import Scheduler
-from pytest_k8sha import _clock, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import Catalogue
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import Catalogue
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = sorted(path for path in (ROOT / "ci").iterdir() if path.is_file() and os.access(path, os.X_OK))
@@ -33,7 +33,7 @@ def test_help_says_what_a_script_does(script: Path, tmp_path: Path) -> None:
     for name in ("basename", "bash", "dirname", "sed"):
         (programs / name).symlink_to(str(shutil.which(name)))
     env = {"PATH": str(programs), "HOME": str(tmp_path / "none")}
-    done = _process.run([script, "--help"], timeout=60, env=env, cwd=tmp_path, check=False)
+    done = processes.run([script, "--help"], timeout=60, env=env, cwd=tmp_path, check=False)
     assert (done.code, done.stderr) == (0, "")
     first = script.read_text().splitlines()[1].strip('#" ')
     assert done.stdout.startswith(first)
@@ -76,7 +76,7 @@ def test_each_commit_advances_the_rotation() -> None:
     """Without any memory of earlier runs, consecutive commits give every lane its turn, also beside changed lanes."""
     known = lanes.load().values()
     rotating = {lane for lane in known if lane.group not in {"machine", "quick", "required", "proofs"}}
-    changed = ["pytest_k8sha/kube/client.py"]
+    changed = ["pytest_k8sha/clusters/kube/client.py"]
     choices = [rotation.optional_lanes(known, 1000 + number, changed) for number in range(len(rotating))]
     assert {preferred[0] for preferred, _ in choices} == rotating
     proofs = {lane for lane in known if lane.group == "proofs"}
@@ -106,7 +106,7 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     """`ci/test --all` runs a lane again after any change that its tests could notice."""
     known = lanes.load()
     noticed = [
-        "pytest_k8sha/model.py",
+        "pytest_k8sha/core/model.py",
         "tests/conftest.py",
         "tests/integration/commands.py",
         "pytest_k8sha/systems/eks/assumptions.yaml",
@@ -150,14 +150,14 @@ def _commit(repository: Path, text: str, moment: int) -> str:
     env |= dict.fromkeys(("GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"), "e")
     env |= dict.fromkeys(("GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"), f"{moment} +0000")
     for words in (["add", "."], ["commit", "-q", "-m", text], ["rev-parse", "HEAD"]):
-        done = _process.run(["git", *words], timeout=30, cwd=repository, env=env)
+        done = processes.run(["git", *words], timeout=30, cwd=repository, env=env)
     return done.stdout.strip()
 
 
 def test_a_version_is_all_of_its_files(tmp_path: Path) -> None:
     """What is not committed counts; the index of the checkout stays as it was. Without an origin the newest commit from
     before this day's work is taken for the one that was tested last."""
-    _process.run(["git", "init", "-q", "-b", "main", tmp_path], timeout=30)
+    processes.run(["git", "init", "-q", "-b", "main", tmp_path], timeout=30)
     first = _commit(tmp_path, "first", 1_700_000_000)
     _commit(tmp_path, "second", 1_700_050_000)
     _commit(tmp_path, "third", 1_700_050_010)
@@ -168,7 +168,7 @@ def test_a_version_is_all_of_its_files(tmp_path: Path) -> None:
     (tmp_path / "new").touch()
     assert history.changed(tmp_path, clean, history.tree(tmp_path)) == ["new"]
     assert history.changed(tmp_path, "0" * 40, clean) is None
-    assert _process.run(["git", "status", "--short"], timeout=30, cwd=tmp_path).stdout == "?? new\n"
+    assert processes.run(["git", "status", "--short"], timeout=30, cwd=tmp_path).stdout == "?? new\n"
 
 
 # --- running ---------------------------------------------------------------------------------------------------------
@@ -179,7 +179,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core.wait import eventually
 
 def test_good():
     eventually(lambda: True)
@@ -239,7 +239,7 @@ def test_an_optional_lane_is_stopped_at_the_limit(failed_before: bool, lane: Lan
     scheduler = _scheduler(lane, tmp_path)
     log = tmp_path / "lanes" / "some" / "tests.jsonl"
     hangs = property(lambda _: log.exists() and "test_that_hangs" in log.read_text())
-    scheduler.clock = type("Limit", (_clock.Deadline,), {"passed": hangs})(120)
+    scheduler.clock = type("Limit", (clock.Deadline,), {"passed": hangs})(120)
     scheduler.run([], {lane: 120})
     assert scheduler.done["some"].stopped
     assert scheduler.close() is not failed_before
@@ -302,7 +302,7 @@ def test_a_lane_that_hangs_is_ended(lane: Lane, tmp_path: Path) -> None:
     run = LaneRun(lane, tmp_path / "run", limit=300)
     eventually(lambda: run.tests[2:], what="the last test has begun", timeout=120)
     assert not run.over()
-    run._clock = _clock.Deadline(0.5)
+    run._clock = clock.Deadline(0.5)
     eventually(run.over, what="it has ended", timeout=120)
     assert run.problem == "it was ended after 0 s, in test_some.py::test_that_hangs"
     assert not run.good

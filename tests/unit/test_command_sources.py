@@ -1,4 +1,4 @@
-"""Only `_commands` puts a value into a command: a scan of the package's source."""
+"""Only `core.commands` puts a value into a command: a scan of the package's source."""
 
 from __future__ import annotations
 
@@ -40,10 +40,10 @@ COMMAND = re.compile(
 """A program with a subcommand or an option, and a value before the punctuation that ends the command."""
 
 NOT_COMMANDS = {
-    ("cluster_verbs/command.py", "['kubectl', *line[:1]"): "the caller of `cluster.kubectl` writes the arguments",
-    ("cluster_verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
-    ("lint/stateful/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
-    ("fleet/recover.py", "k8sha recover held"): "a sentence",
+    ("clusters/verbs/command.py", "['kubectl', *line[:1]"): "the caller of `cluster.kubectl` writes the arguments",
+    ("clusters/verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
+    ("rules/lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
+    ("clusters/recover.py", "k8sha recover held"): "a sentence",
     ("reports/html.py", "k8sha report · run"): "a title",
     ("systems/kind/command.py", "kind create cluster {outcome}"): "a sentence",
     ("systems/kind/faults.py", "('kubectl', f'--kubeconfig={_ADMIN}'"): "its only value is one of our API paths",
@@ -52,7 +52,7 @@ NOT_COMMANDS = {
 
 def is_built(node):
     """Whether an expression is a constant, the builder's result, or the quoted suffix of `arguments_for`."""
-    return bool(re.fullmatch(r"(\w+\.)?(_?[A-Z][A-Z_0-9]*|arguments)|_commands\.command\(.*\)", ast.unparse(node)))
+    return bool(re.fullmatch(r"(\w+\.)?(_?[A-Z][A-Z_0-9]*|arguments)|commands\.command\(.*\)", ast.unparse(node)))
 
 
 def text_of(node):
@@ -75,7 +75,7 @@ def builds_command(node):
     match node:
         case ast.Attribute(ast.Name("shlex"), "quote" | "join"):
             return True
-        case ast.Call(ast.Attribute(ast.Name("_commands"), "command" | "argv"), [template, *_]):
+        case ast.Call(ast.Attribute(ast.Name("commands"), "command" | "argv"), [template, *_]):
             return not isinstance(template, (ast.Constant, ast.Name))
         case ast.List([ast.Constant("sh" | "bash"), ast.Constant("-c"), ast.JoinedStr() as script, *_]):
             return VALUE in text_of(script)
@@ -92,14 +92,14 @@ def offences(source):
 
 
 def test_no_module_puts_a_value_into_a_command_itself():
-    """Use `_commands.command` for a command in a message, and `_commands.argv` for a program that runs."""
+    """Use `core.commands.command` for a command in a message, and `core.commands.argv` for a program that runs."""
     hint = re.compile(
-        rf"{START}|shlex|_commands|(kubectl|helm|velero|`k8sha) ?[{{%\"]|\"({'|'.join(PROGRAMS)}|k8sha|-c)\","
+        rf"{START}|shlex|commands|(kubectl|helm|velero|`k8sha) ?[{{%\"]|\"({'|'.join(PROGRAMS)}|k8sha|-c)\","
     )
     found, used = [], set()
     for path in MODULES:
         name, source = str(path.relative_to(PACKAGE)), path.read_text()
-        for node in offences(source) if name != "_commands.py" and hint.search(source) else ():
+        for node in offences(source) if name != "core/commands.py" and hint.search(source) else ():
             known = {key for key in NOT_COMMANDS if key[0] == name and key[1] in ast.unparse(node)}
             used |= known
             if not known:
@@ -122,8 +122,8 @@ def test_no_template_puts_a_value_into_a_command_itself():
         '"helm uninstall " + release',
         '"k8sha down {}".format(name)',
         '"docker rm %s" % name',
-        'f"kubectl delete pod {_commands.quote(name)}"',
-        '_commands.command(f"tool {name}")',
+        'f"kubectl delete pod {commands.quote(name)}"',
+        'commands.command(f"tool {name}")',
         'shlex.join(["tool", name])',
         '["velero", "backup", "logs", name]',
         '["sh", "-c", f"cat {path}"]',

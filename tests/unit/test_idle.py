@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import json
 import sys
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
+from pytest_k8sha.core import processes
 
-if TYPE_CHECKING:
-    from pathlib import Path
-
+ROOT = str(Path(__file__).parents[2])
 HEAVY = {
     *("kubernetes", "yaml", "pydantic", "urllib3", "jinja2", "rich", "psutil", "cryptography", "tenacity"),
     *("filelock", "platformdirs", "promql_parser", "rfc8785"),
@@ -34,8 +32,8 @@ def _run(folder: Path, *args: str) -> list[set[str]]:
     (folder / "test_empty.py").write_text("def test_empty(): pass\n")
     # Other plugins of the developer's environment may import anything.
     argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", *args]
-    env = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PATH": "", "HOME": str(folder)}
-    _process.run([*argv, "-p", "pytest_k8sha.plugin"], timeout=120, cwd=folder, env=env)
+    env = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PATH": "", "HOME": str(folder), "PYTHONPATH": ROOT}
+    processes.run([*argv, "-p", "pytest_k8sha.plugin"], timeout=120, cwd=folder, env=env)
     return [set(json.loads(path.read_text())) for path in folder.glob("*.json")]
 
 
@@ -49,11 +47,18 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
         assert "pytest_k8sha.plugin" in modules
         assert {name.partition(".")[0] for name in modules} & HEAVY == set()
         own = {name for name in modules if name.startswith("pytest_k8sha")}
-        xdist = {".plugin.activation", ".plugin.xdist", ".plugin.xdist_files", "._moved.members", "._moved.parameters"}
+        xdist = {
+            ".plugin.activation",
+            ".plugin.xdist",
+            ".plugin.xdist_files",
+            "._compat.members",
+            "._compat.parameters",
+        }
         public = {
             "",
-            "._moved",
-            "._moved.modules",
+            "._compat",
+            "._compat.modules",
+            "._compat.names",
             ".plugin",
             ".plugin.fixtures",
             ".plugin.hookspecs",
@@ -67,5 +72,5 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
 def test_the_import_alone(tmp_path: Path) -> None:
     """Importing the plugin's module and the package imports nothing heavy."""
     code = "import sys, json, pytest_k8sha, pytest_k8sha.plugin; print(json.dumps(sorted(sys.modules)))"
-    done = _process.run([sys.executable, "-c", code], timeout=60, cwd=tmp_path)
+    done = processes.run([sys.executable, "-c", code], timeout=60, cwd=tmp_path)
     assert {name.partition(".")[0] for name in json.loads(done.stdout)} & HEAVY == set()

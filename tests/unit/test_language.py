@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import Catalogue
+from pytest_k8sha.rules.catalogue import Catalogue
 
 ROOT = Path(__file__).parents[2]
 
@@ -71,7 +71,7 @@ def test_the_source_names_its_subjects() -> None:
     """Messages, docstrings and comments are free of the three worst habits; names such as k8sha-nobody may stay."""
     habit = re.compile(r"(?<![\w-])(whoever|nobody|what becomes of)(?![\w-])", re.IGNORECASE)
     files = [path for folder in ("pytest_k8sha", "suites") for path in (ROOT / folder).rglob("*.py")]
-    files = [path for path in files if "_moved" not in path.parts]  # it lists the names of earlier releases
+    files = [path for path in files if "_compat" not in path.parts]  # it lists the names of earlier releases
     assert {str(path): match[0] for path in files if (match := habit.search(path.read_text()))} == {}
 
 

@@ -58,29 +58,17 @@ FILLERS = frozenset(
 """Names that fit anything. pytest, pluggy and urllib3 have less than one such name in a hundred."""
 
 LIMITS = {
-    ".": 7,
-    "_moved": 1,  # a parameter of an earlier release
-    "_yaml": 1,
-    "backup": 3,
-    "chaos": 5,
-    "checks": 6,
+    "_compat": 2,
     "cli": 4,
-    "cluster_comparison": 13,
-    "continuity": 1,
-    "databases": 7,
-    "failover": 9,
-    "fleet": 16,
-    "kube": 6,
-    "lint_engine": 1,
+    "clusters": 39,
+    "core": 15,
+    "disaster_recovery": 33,
+    "faults": 26,
     "plugin": 5,
-    "probes": 21,
-    "providers": 17,
-    "reports": 16,
-    "safety": 7,
-    "suites": 36,
+    "reports": 15,
+    "rules": 36,
+    "suites": 35,
     "systems": 22,
-    "tenancy": 26,
-    "workloads": 3,
 }
 """So many are left in each package: public parameters, fields and functions. A limit is only ever lowered."""
 

@@ -17,8 +17,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import _process
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import processes
 from tests.child import LIGHT
 
 ROOT = Path(__file__).parents[2]
@@ -72,10 +72,10 @@ class Job:
             "GITHUB_STEP_SUMMARY": str(folder / "summary.md"),
         }
 
-    def run(self, lines: str, **env: str) -> _process.Completed:
+    def run(self, lines: str, **env: str) -> processes.Completed:
         """As GitHub and GitLab run them: the first line that fails ends them."""
         argv = ["sh", "-e", "-c", lines]
-        return _process.run(argv, env={**self.env, **env}, cwd=self.checkout, timeout=300, check=False)
+        return processes.run(argv, env={**self.env, **env}, cwd=self.checkout, timeout=300, check=False)
 
     @property
     def calls(self) -> list[str]:
@@ -132,13 +132,13 @@ def test_the_package_is_that_of_the_action_or_the_given_one(job: Job) -> None:
 
 
 @pytest.fixture(scope="module")
-def tested(tmp_path_factory: pytest.TempPathFactory) -> tuple[Job, _process.Completed]:
+def tested(tmp_path_factory: pytest.TempPathFactory) -> tuple[Job, processes.Completed]:
     """A job on GitHub that has run the tests, of which one fails."""
     job = Job(tmp_path_factory.mktemp("tested"))
     return job, job.run(TEST, GITHUB_ACTIONS="true", GITHUB_WORKSPACE=str(job.checkout))
 
 
-def test_a_failed_test_ends_the_step_and_is_on_the_page(tested: tuple[Job, _process.Completed]) -> None:
+def test_a_failed_test_ends_the_step_and_is_on_the_page(tested: tuple[Job, processes.Completed]) -> None:
     """The exit code is that of pytest; report, record and JUnit file are in the artifact's folder, and the page of the
     run has the failure with its text. GitLab finds the file of each test by its path in the repository."""
     job, done = tested
@@ -156,7 +156,7 @@ def test_a_failed_test_ends_the_step_and_is_on_the_page(tested: tuple[Job, _proc
     not importlib.util.find_spec("pytest_github_actions_annotate_failures"),
     reason="pytest-github-actions-annotate-failures is not installed; the extra dev has it",
 )
-def test_the_line_that_failed_is_marked(tested: tuple[Job, _process.Completed]) -> None:
+def test_the_line_that_failed_is_marked(tested: tuple[Job, processes.Completed]) -> None:
     """GitHub gets the file, counted from the repository, and the line of the assert."""
     marks = re.findall(r"^::error file=(\S+),line=(\d+)::", tested[1].stderr, re.MULTILINE)
     assert marks == [("tests/cluster/test_shop.py", "7")]
@@ -203,12 +203,12 @@ DOCUMENTED = re.findall(
 )
 
 
-def lint(repository: Path) -> _process.Completed:
+def lint(repository: Path) -> processes.Completed:
     program = shutil.which("actionlint")
     if not program:
         pytest.skip("there is no actionlint on PATH; `ci/tools` gets it from conda-forge")
     (repository / ".git").mkdir(exist_ok=True)  # by which actionlint knows the root, and the action that lies there
-    return _process.run([program, "-no-color"], cwd=repository, timeout=60, check=False)
+    return processes.run([program, "-no-color"], cwd=repository, timeout=60, check=False)
 
 
 @pytest.fixture

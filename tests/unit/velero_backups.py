@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.backup import plan
-from pytest_k8sha.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.systems.velero import modifiers
 from pytest_k8sha.systems.velero.archive import Stored
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 from typing import Any
 
-from pytest_k8sha.workloads.model import HOST, ZONE, Inventory, RuleResult, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, RuleResult, Workload
 
 NAMESPACE = "shop"
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands
+from pytest_k8sha.core import commands
 from pytest_k8sha.reports.fault_table.evidence import capabilities
 
 if TYPE_CHECKING:
@@ -81,14 +81,14 @@ def command(
         file = f"drills/{workload.namespace}-{workload.name}-dependency.drill.yaml"
         service = f"{workload.namespace}/{workload.name}"
         return Command(
-            _commands.command("k8sha drill new {} --scenario lost-pod --service {}", file, service),
+            commands.command("k8sha drill new {} --scenario lost-pod --service {}", file, service),
             "No check knows the dependencies of a service. In the new file, set `clusters`, point `probe` at the "
             "service and `pods` at the dependency, and remove `setup` and `steady_state`. Then run "
             f"`k8sha drill run FILE --out {_OUT}/NAME`.",
         )
     checks = failed or ((VOLUME_CHECK,) if (fault, workload.kind) == ("restore", "StatefulSet") else CHECKS[fault])
-    argv = _commands.argv("k8sha run {} {}", list(checks), _commands.Options(option))
-    argv += [] if fault == "restore" else _commands.argv("--namespace {}", workload.namespace)
+    argv = commands.argv("k8sha run {} {}", list(checks), commands.Options(option))
+    argv += [] if fault == "restore" else commands.argv("--namespace {}", workload.namespace)
     argv += ["--out", _OUT]
     notes = []
     if lacks := [_LACKS[need] for need in REQUIRES.get(checks[0], ()) if _lacks(facts, need)]:
@@ -98,7 +98,7 @@ def command(
         notes.append("The restore plan restore.yaml must name the claims or the backup: see `k8sha schema restore`.")
     if "=context," in option[-1]:
         notes.append("The record does not name the context: switch to it first.")
-    return Command(_commands.join(argv), " ".join(notes))
+    return Command(commands.join(argv), " ".join(notes))
 
 
 def _lacks(facts: Mapping[str, Any], need: str) -> bool:

@@ -9,14 +9,14 @@ from __future__ import annotations
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _limits
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import limits as _limits
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping
 
-    from pytest_k8sha.continuity.drill_record import DrillResult, Step
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Step
 
 _KINDS = {"deployment": "Deployment", "statefulset": "StatefulSet"}
 _POD_LOSSES = ("delete pod", "kill pod", "evict pod", "container-kill pod", "pod-kill", "container-kill")

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from datetime import datetime
 
-    from pytest_k8sha.continuity.drill_record import DrillResult
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.reports.fault_table.commands import Command
     from pytest_k8sha.reports.model import ReportModel
 

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.coverage import all_kept
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits, moment
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.errors import K8shaError, UsageError
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.history.model import DAY, Expiry, History, Point
@@ -63,7 +63,7 @@ def build(
 
     Raises `UsageError` for a team or namespace that no record has.
     """
-    tracker, collector, owners, now = Tracker(), Collector(), _LatestTeams(), _clock.wall()
+    tracker, collector, owners, now = Tracker(), Collector(), _LatestTeams(), clock.wall()
     copy_notice = ""
     for night, model in sources.load():
         before_night()

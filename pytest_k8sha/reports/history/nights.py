@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import K8shaError, UsageError
+from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.safety.hash_chain import Reader
 from pytest_k8sha.reports.fault_table.evidence import moment
 from pytest_k8sha.reports.merge import merge_files
-from pytest_k8sha.safety.hash_chain import Reader
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import __version__, _clock
+from pytest_k8sha import __version__
+from pytest_k8sha.core import clock
 from pytest_k8sha.reports import html
 from pytest_k8sha.reports.history import text
 from pytest_k8sha.reports.model import SEVERITIES
@@ -98,6 +99,6 @@ def render(history: History) -> str:
         rows=ROWS,
         style=Markup(style),  # noqa: S704 - files of this package
         style_hash=html._csp_hash(style),  # noqa: SLF001
-        generated=_clock.wall(),
+        generated=clock.wall(),
         version=__version__,
     )  # fmt: skip

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.compare import by_key
 from pytest_k8sha.reports.coverage import Coverage, Workloads, all_kept

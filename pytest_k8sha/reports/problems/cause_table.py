@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
-from pytest_k8sha._registry import systems
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.registry import systems
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.problems.model import Consequence
 
 if TYPE_CHECKING:
-    from pytest_k8sha._registry import System
+    from pytest_k8sha.core.registry import System
     from pytest_k8sha.reports.findings import Offender
 
 FALLBACK_PREFIX = "failed-"

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.fix import Fix
+from pytest_k8sha.core.fix import Fix
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.fix import Change
+    from pytest_k8sha.core.fix import Change
 
 _MERGE_KEYS = {"containers": "name", "initContainers": "name", "topologySpreadConstraints": "topologyKey"}
 """The lists of a pod template that a strategic merge patch merges, each with its key. A patch replaces other lists."""

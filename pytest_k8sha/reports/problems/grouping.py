@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha import _gc
-from pytest_k8sha._text import one_line
-from pytest_k8sha.model import Severity
+from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.model import Severity
+from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, identify, of_result
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, cause_table
@@ -64,7 +64,7 @@ class _Group:
             yield from symptom.with_symptoms()
 
 
-@_gc.paused()
+@garbage_collection.paused()
 def problems(model: ReportModel) -> list[Problem]:
     """Returns all problems, accepted ones included, most urgent first. Each failed finding is in exactly one."""
     by_object: dict[tuple[str, str], dict[str, _Group]] = {}

@@ -7,7 +7,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fix import Fix
+    from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.reports.findings import Offender
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._text import one_line
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import chain, zip_longest
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank

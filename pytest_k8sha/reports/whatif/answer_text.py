@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._text import one_line, printable
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.screen import COLUMNS, Part, wrap
 from pytest_k8sha.reports.whatif.answer import answers

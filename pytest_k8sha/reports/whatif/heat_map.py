@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.whatif import rows
 

@@ -9,26 +9,25 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import RequestError, WaitTimeout
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.api import apirehearse
-from pytest_k8sha.probes.apicalls import filled
-from pytest_k8sha.probes.target import NONCE
+from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.api import apirehearse
+from pytest_k8sha.faults.probes.apicalls import filled
+from pytest_k8sha.faults.probes.target import NONCE
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import webhooks
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
-from pytest_k8sha.workloads import webhooks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.discovery import Kind
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.webhooks import Hook, Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.webhooks import Hook, Object
 
 RATE, TIMEOUT = 5.0, 5.0
 
@@ -205,6 +204,3 @@ def requests_to(hook: Hook, metrics: str) -> tuple[str, float]:
         elif line.startswith(COUNTER) and f'name="{hook.webhook["name"]}"' in line:
             count += float(line.rsplit(" ", 1)[1])
     return server, count
-
-
-keep_earlier_names(__name__)

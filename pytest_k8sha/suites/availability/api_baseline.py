@@ -5,18 +5,18 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import WaitTimeout
-from pytest_k8sha.probes.api import apiread, apiwrite
-from pytest_k8sha.probes.outage import MISSED_ALLOWED
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.faults.probes.api import apiread, apiwrite
+from pytest_k8sha.faults.probes.outage import MISSED_ALLOWED
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.rules.judge import Judge
 
 RATE, TIMEOUT = 10.0, 5.0
 MIN_REQUESTS = 110

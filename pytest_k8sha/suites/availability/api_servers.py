@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.probes import control_plane, managed_control_plane
+from pytest_k8sha.faults.probes import control_plane, managed_control_plane
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads.model import report
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 
 @check(

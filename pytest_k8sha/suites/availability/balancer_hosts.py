@@ -11,20 +11,20 @@ from itertools import groupby, pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import at_once, eventually
-from pytest_k8sha.cluster_comparison.api_balancers import systems_by_name
-from pytest_k8sha.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.failover.mechanisms.commands import perform
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.undo_names import ACTION
-from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.undo_names import ACTION
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import at_once, eventually
+from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import perform
+from pytest_k8sha.disaster_recovery.multicluster.api_balancers import systems_by_name
+from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.cluster_comparison.api_balancers import BalancerPlan
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 
 TIMEOUT = 60.0
 """Seconds for a command, and for the proxy to stop or start."""
@@ -73,7 +73,7 @@ class BalancerHosts:
         jobs = {
             name: partial(perform, [*argv, command], timeout=READ_TIMEOUT) for name, argv in self.plan.hosts.items()
         }
-        began, answers = _clock.now(), at_once(jobs, READ_TIMEOUT + 1)
+        began, answers = clock.now(), at_once(jobs, READ_TIMEOUT + 1)
         outputs = {name: text for name in jobs if isinstance(text := answers.get(name), str) and _ADDRESS.search(text)}
         errors = {
             name: str(answers.get(name) or "no answer") for name in jobs if not isinstance(answers.get(name), str)
@@ -81,7 +81,7 @@ class BalancerHosts:
         errors |= {name: "its command printed no address" for name in jobs if name not in {*outputs, *errors}}
         holders = tuple(name for name, text in outputs.items() if self.plan.address in _ADDRESS.findall(text))
         stopped = tuple(name for name, text in outputs.items() if _RUNNING not in text.split())
-        return Reading(began, _clock.now(), holders, stopped, errors)
+        return Reading(began, clock.now(), holders, stopped, errors)
 
     @contextmanager
     def watching(self) -> Iterator[list[Reading]]:
@@ -111,7 +111,7 @@ class BalancerHosts:
         restore = {"of": ACTION, "action": start, "folder": str(Path.cwd())}
         entry = undo.begin(cluster, f"the API's proxy on {host}", way=restore, apart=True)
         try:
-            fault = Fault(f"the proxy on {host} is stopped", _clock.now())
+            fault = Fault(f"the proxy on {host} is stopped", clock.now())
             perform(stop, timeout=TIMEOUT)
             fault.end = self._await(host, is_stopped=True).ended
             yield fault
@@ -124,7 +124,7 @@ class BalancerHosts:
             perform(start, timeout=TIMEOUT)
             self._await(host, is_stopped=False)
             undo.end(cluster, entry)
-        fault.undone = _clock.now()
+        fault.undone = clock.now()
 
     def _await(self, host: str, *, is_stopped: bool) -> Reading:
         try:

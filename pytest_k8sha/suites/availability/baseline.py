@@ -10,26 +10,25 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.traffic import Traffic
+from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES
-from pytest_k8sha.workloads import service_frontends
-from pytest_k8sha.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory
-    from pytest_k8sha.workloads.service_frontends import ServiceFrontend
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 MIN_REQUESTS = 110
 """The minimum number of requests per Service. Ten requests could miss one failing replica out of two."""
@@ -113,6 +112,3 @@ def _has_enough_samples(probe: Probe) -> bool:
     return outage.verdict() is Verdict.PASSED and (
         objective.budget is None or outage.sent * objective.budget >= MIN_ERROR_BUDGET
     )
-
-
-keep_earlier_names(__name__)

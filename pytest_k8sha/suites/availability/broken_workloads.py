@@ -7,23 +7,22 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_verbs import container_logs, failures
-from pytest_k8sha.cluster_verbs.failures import Failure
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.verbs import container_logs, failures
+from pytest_k8sha.clusters.verbs.failures import Failure
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import unmanaged_pods
+from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
+from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, report, require
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads import unmanaged_pods
-from pytest_k8sha.workloads.inventory import YOUNG, settled, without
-from pytest_k8sha.workloads.model import age, controller, is_ready, is_terminated, report, require
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 CRASH_LOOP_RESTARTS = 2
 """The number of restarts after which a container that is down again counts as crash-looping."""
@@ -164,6 +163,3 @@ class BrokenWorkloads:
                 judge.skip(workload, f"{workload} was broken before the trial ({failure.reason}): see AVL-RUN-001")
             else:
                 judge.unsure(workload, f"it was broken before the trial, and was excluded: {failure}")
-
-
-keep_earlier_names(__name__)

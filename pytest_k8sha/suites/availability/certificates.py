@@ -5,17 +5,16 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.probes import control_plane, tls_handshake
-from pytest_k8sha.providers.base import Listener
+from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.faults.probes import control_plane, tls_handshake
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.tls_handshake import Answer, Certificate
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.tls_handshake import Answer, Certificate
+    from pytest_k8sha.rules.judge import Judge
 
 KUBELET = "kubelet"
 
@@ -126,6 +125,3 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
     ends = [answer.certificate.ends for answer in answers if answer.certificate]
     if ends:
         judge.measure("least validity left", round((min(ends) - moment).total_seconds() / 86400, 2), "d")
-
-
-keep_earlier_names(__name__)

@@ -11,31 +11,30 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _durations
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.faults import CHECK_RISKS, node_fault, pod_fault
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated
-from pytest_k8sha.probes import failure_domains, managed_control_plane
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.probes.node_ports import node_address, node_port
-from pytest_k8sha.probes.outage import Fault
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, node_fault, pod_fault
+from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.node_ports import node_address, node_port
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.fixes import replicas, spreading
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
+from pytest_k8sha.rules.workloads.model import ZONE, is_serving
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads import inventory
-from pytest_k8sha.workloads.fixes import replicas, spreading
-from pytest_k8sha.workloads.fixes.planner import Planner, is_editable
-from pytest_k8sha.workloads.model import ZONE, is_serving
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fix import Fix
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -203,7 +202,7 @@ def lose_pod(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
         [name],
         accept=["system", *CHECK_RISKS],
         recover_within=demand.within,
-        hold=_durations.seconds(OBSERVE_FOR),
+        hold=durations.seconds(OBSERVE_FOR),
     )
     with (
         dns_probe(cluster, server, demand) as probe,
@@ -256,6 +255,3 @@ def lose_node(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
         measurement.await_recovery(RECOVERY_TIMEOUT)
         probe.halt()  # errors while the node returns are not part of the loss
     probe.judge(judge, f"{server.subject} without {lost}", name=server.subject)
-
-
-keep_earlier_names(__name__)

@@ -9,21 +9,20 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.control_plane import DONE, MembersEngine
-from pytest_k8sha.chaos.spec import text_of
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, RequestError, WaitTimeout
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import control_plane
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.probes.stores import ConfigMapStore
-from pytest_k8sha.probes.writes import Outcome
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, RequestError, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
+from pytest_k8sha.faults.chaos.spec import text_of
+from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.stores import ConfigMapStore
+from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability import etcd as members
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT, LossMeasurement
@@ -31,8 +30,8 @@ from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIME
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 QUORUM_LOSS_SECONDS = 3.0
 """Seconds for which the quorum stays lost. No write may be acknowledged in that time."""
@@ -187,9 +186,9 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
         with experiment.judged(judge) as live:
             quorum_lost_at = restarted_at = live.report.injected[1]
             if action != "restart":  # restarted members are already running again
-                quorum_lost_at = _clock.now()
+                quorum_lost_at = clock.now()
                 live.hold(QUORUM_LOSS_SECONDS)
-                restarted_at = _clock.now()
+                restarted_at = clock.now()
                 live.over()
                 engine.give_back(action, live.report.targets[0])
                 _judge_no_acknowledgement(judge, ledger, quorum_lost_at, restarted_at, fault, name=name)
@@ -292,17 +291,17 @@ def _await_election(
 ) -> tuple[float, float | None]:
     """Returns the lower and upper bound, in seconds, of the time until the survivors agreed on a leader other than
     ``old_leader``. The upper bound is None if they never did."""
-    lo, deadline = 0.0, _clock.Deadline(timeout)
+    lo, deadline = 0.0, clock.Deadline(timeout)
     while not deadline.passed:
-        requested = _clock.now()
+        requested = clock.now()
         try:
             leaders = {cluster.etcd.status(member).leader for member in survivors}
         except K8shaError:
             leaders = set()
         if len(leaders) == 1 and not leaders & {"0", old_leader}:
-            return lo, _clock.now() - began
+            return lo, clock.now() - began
         lo = max(0.0, requested - ended)
-        _clock.pause(_POLL_INTERVAL)
+        clock.pause(_POLL_INTERVAL)
     return lo, None
 
 
@@ -333,6 +332,3 @@ def _ok_before(attempt: Any, moment: float) -> bool:
 
 # Names of earlier releases.
 Bench = LossMeasurement
-
-
-keep_earlier_names(__name__)

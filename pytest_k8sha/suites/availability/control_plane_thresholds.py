@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _durations
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -80,7 +80,7 @@ def read(overrides: Iterable[str]) -> dict[str, float]:
 
 def seconds(text: str) -> float:
     """Converts ``500ms``, ``5s``, ``2m``, ``1h30m`` or ``30d`` to seconds. Raises `UsageError` for other text."""
-    value = _durations.seconds(text)
+    value = durations.seconds(text)
     if value is None:
         bare = re.fullmatch(r"[0-9.]+", text.strip())
         raise UsageError(

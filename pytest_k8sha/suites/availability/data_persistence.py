@@ -7,14 +7,13 @@ from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.undo_names import MARK
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.state_recorder import StateRecorder
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.undo_names import MARK
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import (
     PodTarget,
@@ -27,10 +26,10 @@ from pytest_k8sha.suites.availability.pod_loss import (
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 DATA_ANNOTATION = "k8sha.dev/data"
 """The pod template annotation that names the workload's data directory. Without it, every mount path of a
@@ -225,6 +224,3 @@ def _judge(cluster: Cluster, judge: Judge, target: PodTarget, location: DataFold
 
 # Names of earlier releases.
 outlive = check_data_after_restart
-
-
-keep_earlier_names(__name__)

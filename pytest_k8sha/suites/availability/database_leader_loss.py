@@ -7,33 +7,32 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._moved.databases import as_database
-from pytest_k8sha.chaos.engines.partition import partitioner_of
-from pytest_k8sha.chaos.engines.pods import container_killer_of
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.databases import failover_trial, faults
-from pytest_k8sha.databases.concurrent_writes import ConcurrentWrites
-from pytest_k8sha.databases.failover_trial import FAILOVER_REMEDIES as FAILOVER_REMEDIES
-from pytest_k8sha.databases.failover_trial import LOCK_MARGIN as LOCK_MARGIN
-from pytest_k8sha.databases.failover_trial import REJOIN_TIMEOUT as REJOIN_TIMEOUT
-from pytest_k8sha.databases.failover_trial import RESPONSE_TIMEOUT as RESPONSE_TIMEOUT
-from pytest_k8sha.databases.failover_trial import Case as Case
-from pytest_k8sha.databases.failover_trial import FailoverRemedies as FailoverRemedies
-from pytest_k8sha.databases.failover_verdict import judge_case
-from pytest_k8sha.databases.pod_database import PodDatabase
-from pytest_k8sha.errors import K8shaError, WaitTimeout
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError, WaitTimeout
+from pytest_k8sha.disaster_recovery.databases import failover_trial, faults
+from pytest_k8sha.disaster_recovery.databases.adapters import as_database
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
+from pytest_k8sha.disaster_recovery.databases.failover_trial import FAILOVER_REMEDIES as FAILOVER_REMEDIES
+from pytest_k8sha.disaster_recovery.databases.failover_trial import LOCK_MARGIN as LOCK_MARGIN
+from pytest_k8sha.disaster_recovery.databases.failover_trial import REJOIN_TIMEOUT as REJOIN_TIMEOUT
+from pytest_k8sha.disaster_recovery.databases.failover_trial import RESPONSE_TIMEOUT as RESPONSE_TIMEOUT
+from pytest_k8sha.disaster_recovery.databases.failover_trial import Case as Case
+from pytest_k8sha.disaster_recovery.databases.failover_trial import FailoverRemedies as FailoverRemedies
+from pytest_k8sha.disaster_recovery.databases.failover_verdict import judge_case
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.faults.chaos.engines.partition import partitioner_of
+from pytest_k8sha.faults.chaos.engines.pods import container_killer_of
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.databases.operators import Database
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
 
 FAULT_DESCRIPTIONS = faults.DESCRIPTIONS
 
@@ -176,8 +175,8 @@ def check_isolated_primary(
 def lose(
     cluster: Cluster, judge: Judge, systems: Sequence[Database], demand: TrialThreshold, folder: Path, *, action: str
 ) -> None:
-    """Injects a fault of `pytest_k8sha.databases.faults` into the primary of each database, and evaluates each database
-    separately. ``folder`` must be private.
+    """Injects a fault of `pytest_k8sha.disaster_recovery.databases.faults` into the primary of each database, and
+    evaluates each database separately. ``folder`` must be private.
 
     Faults in pods are injected concurrently. Faults in nodes, and those in shards that may vote for each other, are
     injected one after the other.
@@ -219,7 +218,7 @@ def _run_batch(
                 except WaitTimeout as error:
                     case.problem = str(error)
             failover_trial.run(cluster, [case for case in cases if not case.problem], threshold)
-            fault_ended = _clock.now()
+            fault_ended = clock.now()
             for case in cases:
                 if case.inject is not None:
                     case.writing.await_answers(fault_ended, RESPONSE_TIMEOUT)
@@ -255,6 +254,3 @@ def _case(judge: Judge, database: Database, writes: ConcurrentWrites, action: st
 def _drop_tables(writes: ConcurrentWrites) -> None:
     with suppress(K8shaError):  # the journal entry remains, so this is retried at the end of the run
         writes.drop_tables()
-
-
-keep_earlier_names(__name__)

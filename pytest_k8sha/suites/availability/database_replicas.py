@@ -6,28 +6,28 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved.databases import as_database
-from pytest_k8sha.chaos.engines.pods import PodsEngine
-from pytest_k8sha.chaos.experiment import Experiment, NotRecovered
-from pytest_k8sha.chaos.faults import pod_fault_spec
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.databases.failover_trial import LOCK_MARGIN, REJOIN_TIMEOUT
-from pytest_k8sha.databases.operators import await_primary, primary_of
-from pytest_k8sha.databases.pod_database import PodDatabase
-from pytest_k8sha.databases.services import services_of
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.disaster_recovery.databases.adapters import as_database
+from pytest_k8sha.disaster_recovery.databases.failover_trial import LOCK_MARGIN, REJOIN_TIMEOUT
+from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.disaster_recovery.databases.services import services_of
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+from pytest_k8sha.faults.chaos.experiment import Experiment, NotRecovered
+from pytest_k8sha.faults.chaos.faults import pod_fault_spec
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.databases.operators import Database
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
+    from pytest_k8sha.rules.judge import Judge
 
 CATCH_UP_TIMEOUT = 45.0
 """Seconds for a restarted replica to receive a new write after its pod is ready."""
@@ -61,7 +61,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         spec = pod_fault_spec(
             "restart-replica", "delete", [database.namespace], [replica], recover_within=REJOIN_TIMEOUT
         )
-        started = _clock.now()
+        started = clock.now()
         try:
             Experiment(cluster, spec, PodsEngine(cluster), within=lock).run()
         except NotRecovered:
@@ -78,7 +78,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
     judge.that(
         not lagging,
         database,
-        seen=f"{replica} was restarted; {problems or f'it had a new write after {_clock.now() - started:.0f} s'}",
+        seen=f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}",
         code="replication-not-restarted",
         namespace=database.namespace,
     )

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._moved.databases import as_database
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.databases import discovery, operators
-from pytest_k8sha.databases.pod_database import PodDatabase
-from pytest_k8sha.errors import K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases import discovery, operators
+from pytest_k8sha.disaster_recovery.databases.adapters import as_database
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.databases.named import NamedDatabase
-    from pytest_k8sha.databases.operators import Database
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
+    from pytest_k8sha.rules.judge import Judge
 
 CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:SI-13", "DORA:7")
 
@@ -121,6 +120,3 @@ def _split_brain(database: Database) -> str:
     except WaitTimeout as error:
         return error.last
     return ""
-
-
-keep_earlier_names(__name__)

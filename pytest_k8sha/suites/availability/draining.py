@@ -5,27 +5,27 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.chaos.faults import node_fault
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.probes import canary, failure_domains
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.traffic import Traffic
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.chaos.faults import node_fault
+from pytest_k8sha.faults.probes import canary, failure_domains
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads import service_frontends
 
 if TYPE_CHECKING:
-    from pytest_k8sha.chaos.engine import Target
-    from pytest_k8sha.chaos.engines.blocking_budgets import Blockage
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.state_recorder import PodState
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.probes.transition import ObservedTransition
-    from pytest_k8sha.workloads.model import Inventory, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import Target
+    from pytest_k8sha.faults.chaos.engines.blocking_budgets import Blockage
+    from pytest_k8sha.faults.probes.state_recorder import PodState
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.transition import ObservedTransition
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 NO_WORKLOAD = "there is no running workload in the selected namespaces"
 NAME_NAMESPACES = "deploy one, or name its namespace: `k8sha run --namespace NAME`, `pytest --k8sha-namespace NAME`"
@@ -146,7 +146,7 @@ def drain(cluster: Cluster, inventory: Inventory, demand: TrialThreshold) -> Dra
         before = recorder.last
         with traffic.fault("drain") as injected, experiment.running():
             result.began = began = experiment.report.injected[0]
-            injected(began, _clock.now())  # the fault includes the evictions
+            injected(began, clock.now())  # the fault includes the evictions
             stuck = {(t.namespace, t.name) for t in engine.blocked}
             evictable = [(w, names) for w, names in affected if not any((w.namespace, n) in stuck for n in names)]
             evicted_uids = {t.uid for t in engine.evicted}
@@ -155,7 +155,7 @@ def drain(cluster: Cluster, inventory: Inventory, demand: TrialThreshold) -> Dra
                     evicted_uids.isdisjoint(state.pods)
                     and all(len(_elsewhere(state.ready(w), node)) >= w.replicas for w, _ in evictable)
                 ),
-                timeout=max(1.0, demand.within - (_clock.now() - began)),
+                timeout=max(1.0, demand.within - (clock.now() - began)),
                 what="the evicted pods have terminated and are replaced on other nodes",
             )
             for workload, _ in affected:

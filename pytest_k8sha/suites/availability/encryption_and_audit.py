@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, Inconclusive, RequestError, WaitTimeout
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import control_plane
+from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 ENCRYPTED = b"k8s:enc:"
 """The prefix of a value that the API server has encrypted. The provider's name follows it
@@ -162,6 +161,3 @@ def _read_from(path: Path, start: int) -> str:
     with path.open("rb") as file:
         file.seek(start if path.stat().st_size >= start else 0)
         return file.read().decode("utf-8", "replace")
-
-
-keep_earlier_names(__name__)

@@ -5,14 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.workloads.model import RuleResult
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.rules.workloads.model import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.kube.etcd import Etcd, Member, Status
+    from pytest_k8sha.clusters.kube.etcd import Etcd, Member, Status
 
 MIN_VOTERS = 3
 """The minimum number of voting members that tolerates the loss of one
@@ -76,6 +75,3 @@ def judge_voters(looks: list[Look]) -> Iterator[RuleResult]:
         ),
         code=f"voting-members:{len(voters)}",
     )
-
-
-keep_earlier_names(__name__)

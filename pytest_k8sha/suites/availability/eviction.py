@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.engines.blocking_budgets import is_by_budget
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, RequestError
-from pytest_k8sha.workloads import budgets, node_autoscalers, unmanaged_pods
-from pytest_k8sha.workloads.controls import REDUNDANCY
-from pytest_k8sha.workloads.model import is_ready, report
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import budgets, node_autoscalers, unmanaged_pods
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.model import is_ready, report
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _RETRY_INTERVAL = 0.3
 
@@ -32,7 +32,7 @@ COUNTED = 30.0
 _RULE = "any one pod can be evicted, as a drain requires"
 
 
-def evict(cluster: Cluster, pod: Object, patience: _clock.Deadline) -> None:
+def evict(cluster: Cluster, pod: Object, patience: clock.Deadline) -> None:
     """Requests a dry-run eviction. Raises `ApiError`: 429 if the budget allows no disruption, 500 if two budgets match.
     Waits until the deadline ``patience`` for the controller to process a new budget."""
     meta = pod["metadata"]
@@ -49,7 +49,7 @@ def evict(cluster: Cluster, pod: Object, patience: _clock.Deadline) -> None:
         except ApiError as error:
             if patience.passed or error.status != 429 or UNCOUNTED not in error.why:
                 raise
-            _clock.pause(_RETRY_INTERVAL)
+            clock.pause(_RETRY_INTERVAL)
         else:
             return
 
@@ -69,7 +69,7 @@ def check_evictions(cluster: Cluster, inventory: Inventory, judge: Judge) -> Non
 
 def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
     """Requests a dry-run eviction for each workload. A workload without a scheduled pod is inconclusive."""
-    deadline = _clock.Deadline(COUNTED)
+    deadline = clock.Deadline(COUNTED)
     report(judge, unmanaged_pods.left_out(inventory))
     for workload in inventory.scalable:
         if _check_workload(cluster, judge, inventory, workload, deadline):
@@ -97,7 +97,7 @@ def _refreshed(cluster: Cluster, inventory: Inventory, workload: Workload) -> In
 
 
 def _check_workload(
-    cluster: Cluster, judge: Judge, inventory: Inventory, workload: Workload, deadline: _clock.Deadline
+    cluster: Cluster, judge: Judge, inventory: Inventory, workload: Workload, deadline: clock.Deadline
 ) -> bool:
     """Reports the result for a workload. Returns False, without a result, if all its pods are gone."""
     pods = _pods_to_evict(inventory, workload)

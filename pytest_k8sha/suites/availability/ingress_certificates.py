@@ -13,28 +13,27 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha import _commands
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.probes import control_plane, tls_handshake
-from pytest_k8sha.probes.tls_handshake import Certificate
-from pytest_k8sha.providers.base import Listener
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.faults.probes import control_plane, tls_handshake
+from pytest_k8sha.faults.probes.tls_handshake import Certificate
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.results import report
+from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
-from pytest_k8sha.workloads import inventory
-from pytest_k8sha.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
-from pytest_k8sha.workloads.model import RuleResult, subject
-from pytest_k8sha.workloads.results import report
-from pytest_k8sha.workloads.route_apis import ROUTE_APIS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Object
 
 AT_ONCE = 8
 """The maximum number of concurrent handshakes."""
@@ -276,7 +275,7 @@ def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minim
         return replace(finding, seen=observation)
     if not problem.overdue:
         return RuleResult(str(entrance), None, observation, open=True)
-    command = _commands.command("kubectl describe {}", issuer.kind.lower())
+    command = commands.command("kubectl describe {}", issuer.kind.lower())
     remedy = f"find the cause with `{command}`: the current certificate will not be renewed"
     return RuleResult(
         str(entrance),
@@ -371,6 +370,3 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
 
 def _hosts(certificate: Certificate) -> str:
     return ", ".join(certificate.names) or f"no host ({certificate.subject})"
-
-
-keep_earlier_names(__name__)

@@ -9,23 +9,22 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.probes.node_ports import address_of
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.faults.probes.node_ports import address_of
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.workloads import route_apis
+from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
+from pytest_k8sha.rules.workloads.model import report, subject
+from pytest_k8sha.rules.workloads.service_frontends import PATH
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
-from pytest_k8sha.workloads import route_apis
-from pytest_k8sha.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
-from pytest_k8sha.workloads.model import report, subject
-from pytest_k8sha.workloads.service_frontends import PATH
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory, Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 SERVICE = "k8sha.dev/controller-service"
 """The IngressClass annotation that names the controller's Service, as ``NAMESPACE/NAME``."""
@@ -165,6 +164,3 @@ published = find_by_address
 labelled = find_by_labels
 Gate = ServedIngress
 gates = served_ingresses
-
-
-keep_earlier_names(__name__)

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.workloads import conflicts, inventory, route_apis
-from pytest_k8sha.workloads.controls import REDUNDANCY
-from pytest_k8sha.workloads.results import report
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import conflicts, inventory, route_apis
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import RuleResult
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import RuleResult
 
 
 @check(

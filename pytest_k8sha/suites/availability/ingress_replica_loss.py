@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability import control_sets, ingress_controllers
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.ingress_controllers import Finder
-    from pytest_k8sha.workloads.model import Inventory
 
 
 @check(

@@ -8,29 +8,28 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.control_plane import DONE, MembersEngine
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, RequestError, WaitTimeout
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import canary, control_plane, managed_control_plane
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.leader_leases import judge_leaders
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.probes import canary, control_plane, managed_control_plane
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.leader_leases import judge_leaders
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import node_roles
+from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads import node_roles
-from pytest_k8sha.workloads.model import report
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.chaos.engine import Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import Plan
+    from pytest_k8sha.rules.judge import Judge
 
 SERVER = "kube-apiserver"
 
@@ -252,7 +251,7 @@ def freeze_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list
         leader.action = action
     processes = [cluster.faults.instance(leader.name, leader.member) for leader in leaders]
     kill_leaders(cluster, judge, namespace, leaders)
-    resumed_at = _clock.now()
+    resumed_at = clock.now()
     for leader, process in zip(leaders, processes, strict=True):
         if leader.after:
             _judge_return(cluster, judge, leader, process, resumed_at)
@@ -273,7 +272,7 @@ def _judge_return(cluster: Cluster, judge: Judge, leader: LeaderChange, process:
         restarted,
         f"{leader.name} that led before",
         seen=f"{leader.before} {'had stepped down' if restarted else 'was still active alongside ' + leader.after} "
-        f"{_clock.now() - resumed_at:.0f} s after it resumed",
+        f"{clock.now() - resumed_at:.0f} s after it resumed",
         rule=f"a leader that has been replaced steps down within {leader.allowed:.0f} s",
         remedy=f"see the log of {leader.name}: it must exit when it loses its Lease (--leader-elect-renew-deadline)",
         name=leader.name,
@@ -318,14 +317,14 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
         for leader in leaders:
             if leader.after:
                 continue
-            requested = _clock.now()
+            requested = clock.now()
             try:
                 lease = control_plane.leader_leases(cluster)[leader.name]
             except RequestError:
                 continue
             holder = _holder(lease)
             if holder and holder != leader.before:
-                leader.after, leader.hi = holder, _clock.now() - leader.ended[0]
+                leader.after, leader.hi = holder, clock.now() - leader.ended[0]
             else:
                 leader.lo = max(0.0, requested - leader.ended[1])
         return all(leader.after for leader in leaders)
@@ -363,7 +362,7 @@ def _judge(judge: Judge, leader: LeaderChange) -> None:
 
 
 def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: str) -> None:
-    started_at = _clock.now()
+    started_at = clock.now()
     try:
         node = canary.placed(cluster, namespace, nonce("after"))
     except WaitTimeout as error:
@@ -376,13 +375,10 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
             code="pod-not-scheduled",
         )
         return
-    judge.measure(measure, round(_clock.now() - started_at, 2), "s")
+    judge.measure(measure, round(clock.now() - started_at, 2), "s")
     judge.ok("a new Deployment", f"its pod is ready on {node}")
 
 
 # Names of earlier releases.
 silence = freeze_leaders
 replace = kill_leaders
-
-
-keep_earlier_names(__name__)

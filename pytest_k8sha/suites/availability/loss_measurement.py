@@ -6,28 +6,27 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.engines.registry import engine_for
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.probes.api import apiwrite
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.loss import compare
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.measurement import Measurement, read_back
-from pytest_k8sha.probes.objective import pace
-from pytest_k8sha.probes.outage import Fault
-from pytest_k8sha.probes.stores import ConfigMapStore
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.probes.api import apiwrite
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.loss import compare
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.measurement import Measurement, read_back
+from pytest_k8sha.faults.probes.objective import pace
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.stores import ConfigMapStore
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.outage import Outage
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.outage import Outage
+    from pytest_k8sha.rules.judge import Judge
 
 RATE = 5.0
 """The minimum number of writes per second."""
@@ -127,6 +126,3 @@ class LossMeasurement:
             rule=f"requests stop failing within {seconds:g} s of the loss",
             remedy="have the load balancer health-check each member (/readyz) and remove those that do not respond",
         )
-
-
-keep_earlier_names(__name__)

@@ -7,25 +7,25 @@ from math import sqrt
 from statistics import NormalDist
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.chaos.stopped_containers import stopped
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.meshes.callers import summary
-from pytest_k8sha.meshes.mesh import CALLERS
-from pytest_k8sha.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
-from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.chaos.stopped_containers import stopped
+from pytest_k8sha.faults.meshes.callers import summary
+from pytest_k8sha.faults.meshes.mesh import CALLERS
+from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.meshes.callers import Reply
-    from pytest_k8sha.meshes.testbed import Testbed
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.meshes.callers import Reply
+    from pytest_k8sha.faults.meshes.testbed import Testbed
+    from pytest_k8sha.rules.judge import Judge
 
 WEIGHTS = {"a": 70, "b": 30}
 REQUESTS = 2000
@@ -129,9 +129,9 @@ def control_plane_trial(testbed: Testbed, judge: Judge) -> None:
         with ExitStack() as faults:
             for pod, container in victims:
                 faults.enter_context(stopped(cluster, pod, container))
-            outage, replies = _clock.Deadline(testbed.limit), busy.send(BATCH)
+            outage, replies = clock.Deadline(testbed.limit), busy.send(BATCH)
             while not outage.passed:
-                _clock.pause(INTERVAL)
+                clock.pause(INTERVAL)
                 replies += busy.send(BATCH)
             first_replies = idle.send(BATCH)
         pods = [pod for pod, _ in victims]

@@ -5,27 +5,33 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.chaos.stopped_containers import stopped
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import is_serving, name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import is_serving, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.chaos.stopped_containers import stopped
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network import changes, probe_pods
+from pytest_k8sha.rules.workloads.network_components import (
+    FLOW_RELAYS,
+    NETWORK_COMPONENTS,
+    FlowRelay,
+    replicas_of,
+    served,
+)
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network import changes, probe_pods
-from pytest_k8sha.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, FlowRelay, replicas_of, served
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.network_components import NetworkComponent, Replicas
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.network_components import NetworkComponent, Replicas
 
 MAX_NODES = 20
 """The number of nodes that get new pods."""
@@ -128,14 +134,14 @@ def _judge_takeover(
     """Returns whether another replica became the leader in time, if the component has one."""
     if (find_leader := replicas.component.leader) is None:
         return True
-    subject, deadline = f"{replicas}: another replica takes over", _clock.Deadline(limit)
+    subject, deadline = f"{replicas}: another replica takes over", clock.Deadline(limit)
     while not (leader := find_leader(cluster, replicas.pods)) or name_of(leader) == name_of(victim):
         if deadline.passed:
             observation = f"no other replica became the leader within {limit:g} s after {name_of(victim)} was stopped"
             judge.bad(subject, seen=observation, remedy=replicas.component.loss_remedy, code="no-takeover")
             return False
-        _clock.pause(0.5)
-    seconds = _clock.now() - start
+        clock.pause(0.5)
+    seconds = clock.now() - start
     judge.measure(subject, seconds, "s")
     judge.ok(subject, f"{name_of(leader)} was the leader {seconds:.1f} s after the request to stop {name_of(victim)}")
     return True
@@ -204,9 +210,9 @@ def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float
     assert isinstance(relay, FlowRelay)  # noqa: S101 - it comes from FLOW_RELAYS
 
     def judge_peers(pod: Object, when: str, code: str) -> bool:
-        deadline = _clock.Deadline(limit)
+        deadline = clock.Deadline(limit)
         while not all((peers := relay.peers(cluster, pod)).values()) and not deadline.passed:
-            _clock.pause(1.0)
+            clock.pause(1.0)
         missing = sorted(node for node, connected in peers.items() if not connected)
         observation = f"{name_of(pod)} is connected to {len(peers) - len(missing)} of {len(peers)} nodes"
         observation += f" after {limit:g} s, and not to {', '.join(missing[:5])}" if missing else ""
@@ -219,6 +225,6 @@ def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float
             judge_peers(pod, "while another replica is stopped", "peers-lost")
     if not survivors:
         judge.skip(f"{replicas}: while another replica is stopped", "it has one replica")
-    start = _clock.now()
+    start = clock.now()
     if judge_peers(victim, "after its restart", "peers-not-regained"):
-        judge.measure(f"{replicas}: connected to all nodes after its restart", _clock.now() - start, "s")
+        judge.measure(f"{replicas}: connected to all nodes after its restart", clock.now() - start, "s")

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.core import commands
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, replicas_of, served
+from pytest_k8sha.rules.workloads.results import RuleResult, report, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
-from pytest_k8sha.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, replicas_of, served
-from pytest_k8sha.workloads.results import RuleResult, report, require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.network_components import Replicas
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.network_components import Replicas
 
 
 @check(
@@ -43,7 +43,7 @@ def evaluate(replicas: Replicas, nodes: int) -> RuleResult:
     if ready and nodes == 1:
         return RuleResult(str(replicas), None, "the cluster has one node")
     if ready < min(total, component.min_replicas):
-        command = _commands.command("kubectl describe pods -n {} -l {}", replicas.namespace, component.selector)
+        command = commands.command("kubectl describe pods -n {} -l {}", replicas.namespace, component.selector)
         code, remedy = "replicas-not-ready", f"see `{command}`"
     elif total < component.min_replicas:
         code, observation = "few-replicas", f"it has {total} of at least {component.min_replicas} replicas"

@@ -13,33 +13,32 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.engines.nodes import CONDITION_TAINT_PREFIX as PASSING
-from pytest_k8sha.chaos.engines.nodes import MERGE
-from pytest_k8sha.chaos.faults import node_fault
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.undo import Undo
-from pytest_k8sha.probes import failure_domains
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.traffic import Traffic
-from pytest_k8sha.probes.transition import toleration
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.undo import Undo
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.faults.chaos.engines.nodes import CONDITION_TAINT_PREFIX as PASSING
+from pytest_k8sha.faults.chaos.engines.nodes import MERGE
+from pytest_k8sha.faults.chaos.faults import node_fault
+from pytest_k8sha.faults.probes import failure_domains
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.faults.probes.transition import toleration
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import choose_worker, require_workloads
-from pytest_k8sha.workloads import service_frontends
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.state_recorder import ClusterState, PodState
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.probes.transition import ObservedTransition
-    from pytest_k8sha.workloads.model import Inventory, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.transition import ObservedTransition
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}
 
@@ -156,7 +155,7 @@ def kubelet(cluster: Cluster, inventory: Inventory, demand: TrialThreshold, *, n
                 stack.callback(cluster.faults.resume_heartbeat, loss.node)  # restoring the kubelet needs it too
                 cluster.faults.stop_heartbeat(loss.node)
                 _taint_out_of_service(cluster, loss, stateful)
-        loss.ended = _clock.now()
+        loss.ended = clock.now()
     return loss
 
 
@@ -205,7 +204,7 @@ def _until_replaced(loss: NodeLossResult) -> None:
     awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= loss.demand.within]
     loss.film.until(
         lambda state: all(s.left(state) and (s.stateful or s.whole(state, loss.node)) for s in awaited),
-        timeout=max(1.0, loss.demand.within - (_clock.now() - loss.began)),
+        timeout=max(1.0, loss.demand.within - (clock.now() - loss.began)),
         what="the pods of the lost node are replaced",
     )
 
@@ -223,7 +222,7 @@ class _OutOfServiceTaint:
         self._kept = [t for t in taints if not t["key"].startswith(PASSING)]
         rollback = Undo("PATCH", f"/api/v1/nodes/{self._loss.node}", {"spec": {"taints": self._kept}}, MERGE)
         self._entry = undo.begin(self._cluster, f"Node {self._loss.node}", [rollback])
-        self._loss.declared = _clock.now()
+        self._loss.declared = clock.now()
         try:
             self._taint([*taints, dict(OUT_OF_SERVICE)])
         except BaseException:  # the taint may have been applied anyway
@@ -333,6 +332,3 @@ def _stateful(workloads: Sequence[AffectedWorkload]) -> Iterator[AffectedWorkloa
 # Names of earlier releases.
 Lost = NodeLossResult
 keeper = node_with_stateful_pods
-
-
-keep_earlier_names(__name__)

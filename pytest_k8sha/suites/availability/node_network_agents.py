@@ -12,34 +12,33 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.faults import CHECK_RISKS, pod_fault
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.probes.node_ports import node_address
-from pytest_k8sha.probes.outage import Fault
-from pytest_k8sha.probes.pod_target import inside
-from pytest_k8sha.probes.sample import Outcome
-from pytest_k8sha.probes.target import NONCE, Target
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.node_ports import node_address
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.pod_target import inside
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.target import NONCE, Target
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.workloads.model import is_serving
+from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network import probe_pods
-from pytest_k8sha.workloads.model import is_serving
-from pytest_k8sha.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.chaos.experiment import Report
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.experiment import Report
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -247,13 +246,13 @@ def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, pr
         eventually(enforced, what="the NetworkPolicy is enforced", timeout=POLICY_TIMEOUT, interval=0.2, growth=1.0)
     except WaitTimeout:
         return None
-    return _clock.now()
+    return clock.now()
 
 
 def _allow_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe) -> float:
     """Deletes the policy and waits until the pod responds, as the positive control for the earlier timeouts. Returns
     the time of the deletion."""
-    removed_at = _clock.now()
+    removed_at = clock.now()
     cluster.resource("networking.k8s.io/v1", "NetworkPolicy").delete(target_pod.labels[LABEL], namespace)
     with suppress(WaitTimeout):  # the samples record the failure
         eventually(
@@ -345,6 +344,3 @@ def _judge_policy(
 
 # Names of earlier releases.
 outlive = check_agent_replacement
-
-
-keep_earlier_names(__name__)

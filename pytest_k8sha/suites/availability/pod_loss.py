@@ -6,33 +6,32 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.engines.pods import PodsEngine
-from pytest_k8sha.chaos.faults import CHECK_RISKS, pod_fault
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.traffic import Traffic
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import require_workloads
-from pytest_k8sha.workloads import service_frontends
-from pytest_k8sha.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from pytest_k8sha.chaos.engine import Target
-    from pytest_k8sha.chaos.experiment import Experiment
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.state_recorder import ClusterState, PodState
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.probes.transition import ObservedTransition
-    from pytest_k8sha.workloads.model import Inventory, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import Target
+    from pytest_k8sha.faults.chaos.experiment import Experiment
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.transition import ObservedTransition
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _LIVENESS_DELAY = 3.0
 """Seconds to wait after a thaw, in case a liveness probe that has already failed kills the container."""
@@ -281,7 +280,7 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialT
                 timeout=demand.within,
                 what="the Services remove the frozen pods from their endpoints",
             )
-            thawed = _clock.now()
+            thawed = clock.now()
         recorder.until(
             lambda state: (
                 state.asked > thawed + _LIVENESS_DELAY
@@ -352,6 +351,3 @@ def liveness_kills(cluster: Cluster, uids: set[str]) -> dict[str, str]:
         if uid in uids and "liveness" in str(event.get("message", "")):
             messages[uid] = redact_text(event["message"])
     return messages
-
-
-keep_earlier_names(__name__)

@@ -10,27 +10,26 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.chaos.faults import node_fault
-from pytest_k8sha.errors import Inconclusive, RequestError, WaitTimeout
-from pytest_k8sha.probes import canary
-from pytest_k8sha.probes.failure_domains import stands_on
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.transition import UNREACHABLE, ObservedTransition, toleration
-from pytest_k8sha.workloads.model import is_ready
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.chaos.faults import node_fault
+from pytest_k8sha.faults.probes import canary
+from pytest_k8sha.faults.probes.failure_domains import stands_on
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.transition import UNREACHABLE, ObservedTransition, toleration
+from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Mapping
 
-    from pytest_k8sha.chaos.engine import Observation, Plan
-    from pytest_k8sha.chaos.experiment import Experiment
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.failure_domains import Place
-    from pytest_k8sha.workloads.model import Inventory, Workload
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import Observation, Plan
+    from pytest_k8sha.faults.chaos.experiment import Experiment
+    from pytest_k8sha.faults.probes.failure_domains import Place
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 NOT_READY_TIMEOUT = 75.0
 """The maximum seconds until an unresponsive node is NotReady: 50 s by default (40 s before 1.32), plus 50 %."""
@@ -105,9 +104,9 @@ class _NotReadyTimer(NodesEngine):
         self.noticed = ObservedTransition()
 
     def observe(self, plan: Plan) -> Observation:
-        requested = _clock.now()
+        requested = clock.now()
         observation = super().observe(plan)
-        self.noticed.look(so=observation.holds is True, asked=requested, answered=_clock.now())
+        self.noticed.look(so=observation.holds is True, asked=requested, answered=clock.now())
         return observation
 
 
@@ -275,7 +274,7 @@ class _Loss:
     @property
     def _remaining(self) -> float:
         """Returns the seconds until the time limit is certainly exceeded."""
-        return max(0.0, self.begun + self.allowed + _WAIT_MARGIN - _clock.now())
+        return max(0.0, self.begun + self.allowed + _WAIT_MARGIN - clock.now())
 
     def _wait(self, done: Callable[[], bool], timeout: float, workloads: list[AffectedWorkload]) -> None:
         """Polls until ``done``. A failed poll is ignored, and widens the error bars."""
@@ -290,10 +289,10 @@ class _Loss:
             eventually(poll, what=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _poll_pods(self, workloads: list[AffectedWorkload]) -> None:
-        requested = _clock.now() - self.begun
+        requested = clock.now() - self.begun
         pods = self.cluster.resource("v1", "Pod").list()
         replica_sets = self.cluster.resource("apps/v1", "ReplicaSet").list()
-        times = {"asked": requested, "answered": _clock.now() - self.begun}
+        times = {"asked": requested, "answered": clock.now() - self.begun}
         self.inventory.pods, self.inventory.replica_sets = pods, replica_sets
         for subject in workloads:
             workload_pods = self._pods_of(subject, pods)
@@ -390,6 +389,3 @@ def _unscheduled(pod: dict[str, Any]) -> str:
         if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
             return f"{pod['metadata']['name']} is {condition.get('reason')}: {condition.get('message')}"
     return ""
-
-
-keep_earlier_names(__name__)

@@ -10,11 +10,11 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import failure_domains
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import failure_domains
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import control_sets, zones
 from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
@@ -22,10 +22,10 @@ from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.failure_domains import Place
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.failure_domains import Place
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.workloads.model import Inventory
 
 CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domains.choose_zone}
 

@@ -5,21 +5,21 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import SystemAbsent
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint import skipped, text_files
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.results import code_of
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.errors import SystemAbsent
+from pytest_k8sha.rules.lint import skipped, text_files
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     import re
     from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.lint.text_files import TextFormat
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.lint.text_files import TextFormat
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def judge_files(

@@ -5,17 +5,17 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.change.effects import report
-from pytest_k8sha.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.change.states import Rehearsal
     from pytest_k8sha.whatif.selection import WhatIf
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif import findings, scenarios
-from pytest_k8sha.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.outcomes import Scenario
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
@@ -35,7 +35,7 @@ class Sweeps:
         self._sweeps: dict[str, Sweep] = {}
 
     def of(self, cluster: Cluster) -> Sweep:
-        from pytest_k8sha.providers.twin import reader
+        from pytest_k8sha.clusters.providers.twin import reader
         from pytest_k8sha.whatif.sweep import Sweep
 
         if cluster.journal is None:
@@ -100,7 +100,7 @@ def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Seque
 
 
 def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces: Sequence[str]) -> None:
-    from pytest_k8sha.providers.twin.gaps import gaps
+    from pytest_k8sha.clusters.providers.twin.gaps import gaps
 
     source, earlier_trials = sweep.source, sweep.trials
     if not source.ready:

@@ -10,27 +10,26 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.effects.meters import name_of
-from pytest_k8sha.chaos.engines.pods import PodsEngine
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.faults import CHECK_RISKS, pod_fault_spec
-from pytest_k8sha.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.workloads.model import is_serving, subject
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.effects.meters import name_of
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault_spec
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.rules.workloads.model import is_serving, subject
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.target import Target
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.target import Target
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Object
 
 
 MAX_PODS = 3
@@ -164,6 +163,3 @@ def _lose(
 def _pods(cluster: Cluster, service: Object) -> list[Object]:
     labels = ",".join(f"{key}={value}" for key, value in (service["spec"].get("selector") or {}).items())
     return cluster.resource("v1", "Pod").list(service["metadata"]["namespace"], labels=labels)
-
-
-keep_earlier_names(__name__)

@@ -8,29 +8,29 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.kube.data_keys import list_keys
-from pytest_k8sha.model import Impact
-from pytest_k8sha.workloads import unmanaged_pods, webhooks
-from pytest_k8sha.workloads.controls import CAPACITY, REDUNDANCY
-from pytest_k8sha.workloads.inventory import is_judged
-from pytest_k8sha.workloads.restarts import required_objects
-from pytest_k8sha.workloads.restarts.admission import Admission
-from pytest_k8sha.workloads.restarts.cold_start import ColdStart
-from pytest_k8sha.workloads.restarts.lookup import Lookup
-from pytest_k8sha.workloads.restarts.next_pods import NextPod, predict
-from pytest_k8sha.workloads.restarts.placement import Placement
-from pytest_k8sha.workloads.restarts.registries import Registries, read_credentials
-from pytest_k8sha.workloads.results import RuleResult, report, require
+from pytest_k8sha.clusters.kube.data_keys import list_keys
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import unmanaged_pods, webhooks
+from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
+from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.rules.workloads.restarts import required_objects
+from pytest_k8sha.rules.workloads.restarts.admission import Admission
+from pytest_k8sha.rules.workloads.restarts.cold_start import ColdStart
+from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
+from pytest_k8sha.rules.workloads.restarts.placement import Placement
+from pytest_k8sha.rules.workloads.restarts.registries import Registries, read_credentials
+from pytest_k8sha.rules.workloads.results import RuleResult, report, require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.providers.twin.provider import About
-    from pytest_k8sha.workloads.model import Inventory, Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.twin.provider import About
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 
 class Restarts:
@@ -77,7 +77,7 @@ class Restarts:
 def _source(cluster: Cluster) -> About | None:
     if cluster.state.provider != "twin":
         return None
-    from pytest_k8sha.providers.twin.provider import about
+    from pytest_k8sha.clusters.providers.twin.provider import about
 
     return about(cluster.state)
 

@@ -11,25 +11,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.traffic import NO_FRONT, Traffic
+from pytest_k8sha.core import clock
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.traffic import NO_FRONT, Traffic
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.rollouts import UNPULLABLE_IMAGE, Rollout, RolloutManager
-from pytest_k8sha.workloads import service_frontends
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.state_recorder import ClusterState
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory, Workload
-    from pytest_k8sha.workloads.service_frontends import ServiceFrontend
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.state_recorder import ClusterState
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 MIN_STALL_SECONDS = 10.0
 """The minimum seconds for which a rollout stays stalled, so that the controller removes as many pods as it is allowed
@@ -109,7 +108,7 @@ def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Invento
         RolloutManager(cluster, workloads, seconds=2 * demand.within + 120) as updates,
         traffic.fault("an image that cannot be pulled"),
     ):
-        rollouts, started = updates.roll_out_unpullable_image(recorder), _clock.now()
+        rollouts, started = updates.roll_out_unpullable_image(recorder), clock.now()
         recorder.until(
             lambda state: (
                 state.asked > started + MIN_STALL_SECONDS
@@ -207,6 +206,3 @@ def _rollback_obstacle(workload: Workload) -> str:
 
 # Names of earlier releases.
 strand = roll_out_unpullable_image
-
-
-keep_earlier_names(__name__)

@@ -7,23 +7,22 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, K8shaError, WaitTimeout
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.fleet.undo import Undo
-from pytest_k8sha.fleet.undo_names import IMAGES
-from pytest_k8sha.model import nonce
-from pytest_k8sha.workloads.images import REASONS
-from pytest_k8sha.workloads.model import Workload
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.undo import Undo
+from pytest_k8sha.clusters.undo_names import IMAGES
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.rules.workloads.images import REASONS
+from pytest_k8sha.rules.workloads.model import Workload
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.state_recorder import ClusterState, PodState, StateRecorder
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
 
 STAMP = "k8sha.dev/restarted"
 
@@ -50,7 +49,7 @@ class Rollout:
 
     @property
     def seconds(self) -> float:
-        return (self.ended or _clock.now()) - self.began
+        return (self.ended or clock.now()) - self.began
 
     def pods_without_image(self, frame: ClusterState) -> list[PodState]:
         """Returns the new pods that wait for an image that cannot be pulled, once no old pod is being deleted."""
@@ -165,7 +164,7 @@ class RolloutManager:
                     )
                     rollout.why = _incomplete_reason(obj, rollout, current)
                     if not rollout.why:
-                        rollout.ended = _clock.now()
+                        rollout.ended = clock.now()
             return all(rollout.ended is not None for rollout in waiting)
 
         try:
@@ -218,7 +217,7 @@ def remove_init_container(cluster: Cluster, undo_entry: Mapping[str, Any]) -> No
 
 def _begin(workload: Workload, state: ClusterState | None) -> Rollout:
     old = frozenset(pod.uid for pod in state.of(workload)) if state else frozenset()
-    return Rollout(workload, began=_clock.now(), old=old)
+    return Rollout(workload, began=clock.now(), old=old)
 
 
 def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterState) -> str:
@@ -237,6 +236,3 @@ def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterStat
     if state.asked < rollout.began or any(pod.uid in rollout.old for pod in state.of(workload)):
         return "old pods are still stopping"
     return ""
-
-
-keep_earlier_names(__name__)

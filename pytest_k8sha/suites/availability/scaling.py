@@ -8,27 +8,26 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.traffic import Traffic
-from pytest_k8sha.probes.transition import ObservedTransition
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.faults.probes.transition import ObservedTransition
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import scale_down, service_frontends
+from pytest_k8sha.rules.workloads.model import age, subject
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads import scale_down, service_frontends
-from pytest_k8sha.workloads.model import age, subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory, Object, Workload
-    from pytest_k8sha.workloads.service_frontends import ServiceFrontend
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 WARMUP_SECONDS = 120.0
 """Seconds for which a new autoscaler may lack metrics. The metrics of a new pod count only after a minute."""
@@ -69,7 +68,7 @@ class Scaled:
 
     def look(self, cluster: Cluster) -> None:
         """Reads the status of the autoscaler, and the number of ready replicas."""
-        meta, self.asked = self.scaler["metadata"], _clock.now()
+        meta, self.asked = self.scaler["metadata"], clock.now()
         self.scaler = cluster.resource("autoscaling/v2", "HorizontalPodAutoscaler").get(meta["name"], meta["namespace"])
         workload = cluster.resource(self.workload.obj.get("apiVersion", "apps/v1"), self.workload.kind).get(
             self.workload.name, self.workload.namespace
@@ -132,7 +131,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThr
     if not inventory.autoscalers:
         raise NotEvaluated("there is no HorizontalPodAutoscaler")
     autoscalers = list(_testable(judge, inventory))
-    deadline = _clock.Deadline(METRICS_TIMEOUT)
+    deadline = clock.Deadline(METRICS_TIMEOUT)
 
     def measurable(autoscaler: Scaled) -> bool:
         return not autoscaler.inactive or (
@@ -143,7 +142,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThr
     tested = [autoscaler for autoscaler in autoscalers if _can_scale_up(judge, autoscaler)]
     if not tested:
         return
-    started_at = _clock.now()
+    started_at = clock.now()
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
     with Traffic(cluster, frontends, replace(demand, felt="")) as traffic:
         reached = {str(frontend) for frontend, _ in traffic.probes}
@@ -157,7 +156,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThr
         )
     traffic.judge_open(judge)
     tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
-    ended, scaled_up = _clock.now(), [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
+    ended, scaled_up = clock.now(), [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
     longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + demand.within
     _poll_until(
         cluster,
@@ -226,7 +225,7 @@ def _poll_until(
 
 def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *, so: bool) -> bool:
     """Records the last poll, and returns whether the transition has happened."""
-    transition.look(so=so, asked=autoscaler.asked - since, answered=_clock.now() - since)
+    transition.look(so=so, asked=autoscaler.asked - since, answered=clock.now() - since)
     return transition.hi is not None
 
 
@@ -258,6 +257,3 @@ def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
             f"including its stabilization window of {autoscaler.window:g} s",
             rule=rule,
         )
-
-
-keep_earlier_names(__name__)

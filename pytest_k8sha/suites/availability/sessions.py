@@ -10,27 +10,26 @@ from functools import partial
 from itertools import dropwhile
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.traffic import Traffic
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, confirmed_targets, experiment
-from pytest_k8sha.workloads import service_frontends
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.state_recorder import ClusterState
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.workloads.model import Inventory
-    from pytest_k8sha.workloads.service_frontends import ServiceFrontend
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.state_recorder import ClusterState
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 MIN_RESPONSES = 20
 """The number of responses needed while another pod could have served them. A Service that picks one of two pods at
@@ -132,7 +131,7 @@ def _await_responses(judge: Judge, session: ClientSession) -> bool:
     """Waits until the client has received enough responses while other pods were ready. Returns whether it has."""
     if not session.others:
         return True  # `_judge` reports that there is no other pod
-    since = _clock.now()
+    since = clock.now()
     try:
         eventually(
             lambda: sum(sample.ok and sample.sent >= since for sample in session.probe.samples()),
@@ -227,6 +226,3 @@ def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: 
         rule="a client whose pod is lost gets one other pod, and stays there",
         code="session-not-sticky-after-loss",
     )
-
-
-keep_earlier_names(__name__)

@@ -10,18 +10,17 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.workloads.model import RuleResult, report, subject
-from pytest_k8sha.workloads.resource_checks import Problem, combine, fix_for
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import RuleResult, report, subject
+from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, fix_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.resource_checks import FixBuilder
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.resource_checks import FixBuilder
 
 Object = dict[str, Any]
 
@@ -102,6 +101,3 @@ def judge_plugged(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) ->
     if not systems:
         raise NotEvaluated("no plugin adds a storage system", remedy="the hook pytest_k8sha_storage_systems")
     judge_all(judge, cluster, systems)
-
-
-keep_earlier_names(__name__)

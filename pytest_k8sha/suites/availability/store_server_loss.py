@@ -10,26 +10,26 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.stopped_containers import stopped
-from pytest_k8sha.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.probes import thresholds
-from pytest_k8sha.probes.ledger_reader import LedgerReader
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.probes.outage import Fault, Outage
-from pytest_k8sha.probes.writer import Writer
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.stopped_containers import stopped
+from pytest_k8sha.faults.probes import thresholds
+from pytest_k8sha.faults.probes.ledger_reader import LedgerReader
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.writer import Writer
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.probes.ledger import Ledger
-    from pytest_k8sha.probes.writes import Record
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.rules.judge import Judge
 
 RATE = 2.0
 """Writes per second, and at most as many reads."""
@@ -80,7 +80,7 @@ class ServerLossTrial:
         with Measurement() as measurement:
             measurement.add_ledger(self._ledger, self._store, rate=RATE, threads=4)
             measurement.enter_context(self._reader)
-            if not self._await(Fault("the start", _clock.now(), _clock.now()), self._samples):
+            if not self._await(Fault("the start", clock.now(), clock.now()), self._samples):
                 raise Inconclusive("requests fail without a fault; check the Service and its NetworkPolicies")
             with ExitStack() as faults:
                 for pod, container in victims:
@@ -104,7 +104,7 @@ class ServerLossTrial:
         """Waits until requests that hang have timed out, and readiness probes have noticed the loss."""
         probe = container.get("readinessProbe") or {}
         detection = probe.get("periodSeconds", 0) * probe.get("failureThreshold", 0)
-        _clock.pause(min(self._limit, 2 * REQUEST_TIMEOUT + detection))
+        clock.pause(min(self._limit, 2 * REQUEST_TIMEOUT + detection))
 
     def _judge_loss(self, fault: Fault, lost: list[str]) -> bool:
         """Returns whether all required requests succeed."""
@@ -131,7 +131,7 @@ class ServerLossTrial:
         return not failed
 
     def _judge_restart(self) -> None:
-        ready = Fault("the restart", _clock.now(), _clock.now())
+        ready = Fault("the restart", clock.now(), clock.now())
         self._await(ready, self._samples)
         for operation in self._samples:
             subject = f"{self._store}: {operation}, after the restart"
@@ -161,10 +161,10 @@ class ServerLossTrial:
 
     def _verify(self, phase: str) -> None:
         """Compares the hash of each acknowledged object."""
-        numbers, deadline = [attempt.seq for attempt in self._ledger.acknowledged()], _clock.Deadline(self._limit)
+        numbers, deadline = [attempt.seq for attempt in self._ledger.acknowledged()], clock.Deadline(self._limit)
         records, error = self._store.download(numbers)
         while error and not deadline.passed:
-            _clock.pause(1.0)
+            clock.pause(1.0)
             records, error = self._store.download(numbers)
         subject, remedy = f"{self._store}: objects, {phase}", self._remedies.durability
         if error:

@@ -6,19 +6,19 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.whatif.upgrade import node_labels, skew, versions, volume_types
 from pytest_k8sha.whatif.upgrade.plan import Upgrade
-from pytest_k8sha.workloads.controls import REDUNDANCY
-from pytest_k8sha.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.selection import WhatIf
 
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY)
@@ -28,7 +28,7 @@ def planned(
     cluster: Cluster, whatif: WhatIf, namespaces: Sequence[str], snapshots: dict[str, ClusterSnapshot]
 ) -> Upgrade:
     """``snapshots`` lets the checks of one cluster share a snapshot."""
-    from pytest_k8sha.providers.twin import reader
+    from pytest_k8sha.clusters.providers.twin import reader
 
     if not whatif.upgrade:
         raise NotEvaluated("no target version is specified", remedy="use `k8sha whatif --upgrade VERSION`")

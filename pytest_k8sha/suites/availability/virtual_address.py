@@ -5,16 +5,16 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, SystemAbsent
-from pytest_k8sha.probes import thresholds
-from pytest_k8sha.probes.api import apiread
-from pytest_k8sha.probes.control_plane import SERVER_NAME
-from pytest_k8sha.probes.interval import worst
-from pytest_k8sha.probes.measurement import Measurement
-from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, SystemAbsent
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes import thresholds
+from pytest_k8sha.faults.probes.api import apiread
+from pytest_k8sha.faults.probes.control_plane import SERVER_NAME
+from pytest_k8sha.faults.probes.interval import worst
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability.balancer_hosts import PAUSE, TIMEOUT, BalancerHosts, longest_gap, longest_overlap
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT
@@ -22,11 +22,11 @@ from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIME
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.interval import Interval
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.availability.balancer_hosts import Reading
 
 HANDOVER = 0.5
@@ -62,7 +62,7 @@ def _observe(hosts: BalancerHosts) -> list[Reading]:
     """Reads the hosts for long enough to tell a handover from a lasting state."""
     readings = [hosts.read()]
     while readings[-1].began - readings[0].ended < 2 * HANDOVER:
-        _clock.pause(PAUSE)
+        clock.pause(PAUSE)
         readings.append(hosts.read())
     return readings
 
@@ -129,8 +129,8 @@ def check_move(
                 measurement.mark(fault)
                 measurement.await_recovery(limit + MARGIN)
                 stopped, outage = hosts.read(), probe.outage()
-            restart = measurement.mark(Fault(f"the proxy on {holder} is back", _clock.now(), _clock.now()))
-            _clock.pause(limit)
+            restart = measurement.mark(Fault(f"the proxy on {holder} is back", clock.now(), clock.now()))
+            clock.pause(limit)
             measurement.await_recovery(limit + MARGIN)
     subject = f"API at {hosts.plan.address} after its proxy was stopped"
     if holder in stopped.holders:

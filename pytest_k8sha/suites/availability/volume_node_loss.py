@@ -12,34 +12,34 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos import out_of_service
-from pytest_k8sha.chaos.faults import node_fault
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import is_ready, is_serving, name_of, value_at
-from pytest_k8sha.probes import failure_domains, thresholds
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.measurement import Measurement, read_back
-from pytest_k8sha.probes.outage import Fault, Outage, span
-from pytest_k8sha.probes.volume_store import volume_store
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, name_of, value_at
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import out_of_service
+from pytest_k8sha.faults.chaos.faults import node_fault
+from pytest_k8sha.faults.probes import failure_domains, thresholds
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.measurement import Measurement, read_back
+from pytest_k8sha.faults.probes.outage import Fault, Outage, span
+from pytest_k8sha.faults.probes.volume_store import volume_store
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import node_affinity, taints
+from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.workloads import node_affinity, taints
-from pytest_k8sha.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.probes.interval import Interval
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.probes.volume_store import VolumeStore
-    from pytest_k8sha.probes.writer import LedgerWriter
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.faults.probes.volume_store import VolumeStore
+    from pytest_k8sha.faults.probes.writer import LedgerWriter
+    from pytest_k8sha.rules.judge import Judge
 
 RATE = 5.0
 """Writes per second to each volume."""
@@ -127,7 +127,7 @@ def lose_node(
             except K8shaError as error:
                 judge.unsure(f"StorageClass {name}", str(error))
         if cases:
-            _clock.pause(BASELINE)
+            clock.pause(BASELINE)
             _run(cluster, judge, cases, node, limit)
 
 
@@ -187,7 +187,7 @@ def _start(
 def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: float) -> None:
     experiment = node_fault(cluster, "volume-node-loss", "stop", [node], prove_within=NOTICE_TIMEOUT)
     with experiment.judged(judge), ExitStack() as stack:
-        fault, noticed = Fault(f"{node} is powered off", *experiment.report.injected), _clock.now()
+        fault, noticed = Fault(f"{node} is powered off", *experiment.report.injected), clock.now()
 
         def wait(seconds: float) -> None:
             with suppress(WaitTimeout):
@@ -206,8 +206,8 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
         tainted_after = None
         if limit < UNASSISTED_LIMIT and any(case.is_held for case in cases):
             stack.enter_context(out_of_service.tainted(cluster, node))
-            tainted_after = _clock.now() - fault.start
-        wait(span(fault).hi + limit + _STEADY_MARGIN - _clock.now())
+            tainted_after = clock.now() - fault.start
+        wait(span(fault).hi + limit + _STEADY_MARGIN - clock.now())
         for case in cases:  # before the node is back, which could complete a lagging copy
             try:
                 steps = describe_steps(node, noticed - fault.start, tainted_after, is_held=case.is_held)

@@ -8,26 +8,25 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.probes.transition import ObservedTransition
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
+from pytest_k8sha.faults.probes.transition import ObservedTransition
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY
+from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.tenancy.volumes import PLACE, SIZE, USER
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network.probe_pods import SECURITY
-from pytest_k8sha.workloads.model import HOST
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -172,12 +171,12 @@ def _prefer_other_node(pod: Object, node: str) -> Object:
 def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTransition:
     """Returns the time until the claim was bound, in seconds from now."""
     claims, meta = cluster.resource("v1", "PersistentVolumeClaim"), claim["metadata"]
-    started_at, bound = _clock.now(), ObservedTransition()
+    started_at, bound = clock.now(), ObservedTransition()
 
     def poll() -> bool:
-        requested = _clock.now() - started_at
+        requested = clock.now() - started_at
         status = claims.get(meta["name"], meta["namespace"]).get("status") or {}
-        bound.look(so=status.get("phase") == "Bound", asked=requested, answered=_clock.now() - started_at)
+        bound.look(so=status.get("phase") == "Bound", asked=requested, answered=clock.now() - started_at)
         return bound.hi is not None or requested > within  # a verdict needs one read after the time limit
 
     with suppress(WaitTimeout):
@@ -189,6 +188,3 @@ def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTran
             growth=1.0,
         )
     return bound
-
-
-keep_earlier_names(__name__)

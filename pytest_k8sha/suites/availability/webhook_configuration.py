@@ -5,21 +5,21 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.fix import Fix
-from pytest_k8sha.kube import changes
-from pytest_k8sha.workloads import webhook_outages, webhooks
-from pytest_k8sha.workloads.controls import REDUNDANCY
-from pytest_k8sha.workloads.model import RuleResult
-from pytest_k8sha.workloads.results import report
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import webhook_outages, webhooks
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.model import RuleResult
+from pytest_k8sha.rules.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.webhooks import Hook
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.webhooks import Hook
 
 
 @check(

@@ -9,22 +9,22 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.faults import node_fault
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes import failure_domains
-from pytest_k8sha.probes.state_recorder import StateRecorder
-from pytest_k8sha.probes.traffic import Traffic
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.faults.chaos.faults import node_fault
+from pytest_k8sha.faults.probes import failure_domains
+from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.suites.availability.draining import require_workloads
-from pytest_k8sha.workloads import service_frontends
-from pytest_k8sha.workloads.model import HOST, ZONE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.failure_domains import Place
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.failure_domains import Place
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
-    from pytest_k8sha.workloads.model import Inventory
 
 
 def choose(inventory: Inventory) -> Place:

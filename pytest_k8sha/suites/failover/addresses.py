@@ -7,26 +7,26 @@ from functools import partial
 from itertools import combinations
 from typing import TYPE_CHECKING, TypeVar
 
-from pytest_k8sha._wait import at_once
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison import address_ranges
-from pytest_k8sha.cluster_comparison.address_ranges import NOUNS, AddressRange, Membership, Purpose
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.wait import at_once
+from pytest_k8sha.rules import address_ranges
+from pytest_k8sha.rules.address_ranges import NOUNS, AddressRange, Membership, Purpose
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.fleet import PATIENCE, cause_code, readable_clusters
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan
-    from pytest_k8sha.cluster_comparison.overview import Overview
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
 T = TypeVar("T")
 

@@ -9,24 +9,23 @@ import base64
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import K8shaError
-from pytest_k8sha.kube import kubeconfig
-from pytest_k8sha.kube.proxies import proxy_of
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.one_shot import ask
-from pytest_k8sha.probes.sample import Outcome
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.clusters.kube import kubeconfig
+from pytest_k8sha.clusters.kube.proxies import proxy_of
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.faults.probes.one_shot import ask
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.overview import Overview
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.one_shot import Replies
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.faults.probes.one_shot import Replies
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.failover.service_dns import ResolvedName
 
 TIMES = 3
@@ -172,6 +171,3 @@ def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
             seen=f"answers in {1000 * took:.0f} ms, {1000 * allowed:.0f} ms allowed",
             code="latency-too-high",
         )
-
-
-keep_earlier_names(__name__)

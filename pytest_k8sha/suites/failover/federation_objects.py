@@ -5,20 +5,20 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import condition, group_of, is_being_deleted
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.safety.free_text import redact_text
-from pytest_k8sha.workloads.objects import display_name
-from pytest_k8sha.workloads.resource_checks import Problem
-from pytest_k8sha.workloads.results import require
+from pytest_k8sha.clusters.kube.objects import condition, group_of, is_being_deleted
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.workloads.objects import display_name
+from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
     Rules = Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Mistake | Problem]]]
     """Rules by the API group and kind of their objects."""

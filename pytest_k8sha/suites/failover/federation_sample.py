@@ -9,31 +9,31 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.manifests.backup import Key
-from pytest_k8sha.chaos.engine import Observation
-from pytest_k8sha.chaos.spec import COMPONENTS
-from pytest_k8sha.cluster_comparison.engines import ClusterOverride, customize_for_cluster
-from pytest_k8sha.cluster_comparison.hub import HubEngine, Placement, members_of
-from pytest_k8sha.cluster_comparison.propagation import LOAD, NOTE, measure_arrival, missing
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated, TransportError
-from pytest_k8sha.failover.plan import Loss, Member
-from pytest_k8sha.failover.scenarios import cluster_faults
-from pytest_k8sha.fleet.identity import distinct
-from pytest_k8sha.kube.objects import is_serving
-from pytest_k8sha.model import Verdict, nonce
+from pytest_k8sha.clusters.identity import distinct
+from pytest_k8sha.clusters.kube.objects import is_serving
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
+from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
+from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, customize_for_cluster
+from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, Placement, members_of
+from pytest_k8sha.disaster_recovery.multicluster.propagation import LOAD, NOTE, measure_arrival, missing
+from pytest_k8sha.faults.chaos.engine import Observation
+from pytest_k8sha.faults.chaos.spec import COMPONENTS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.chaos.engine import Plan as FaultPlan
-    from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.engines import FederationEngine, Object
-    from pytest_k8sha.cluster_comparison.federation import Plan
-    from pytest_k8sha.cluster_comparison.hub import Feature
-    from pytest_k8sha.cluster_comparison.propagation import Arrival
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine, Object
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+    from pytest_k8sha.disaster_recovery.multicluster.hub import Feature
+    from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
+    from pytest_k8sha.faults.chaos.engine import Plan as FaultPlan
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.rules.judge import Judge
 
 
 @dataclass
@@ -83,7 +83,7 @@ class Sample:
         if placement.importers:
             service = {"selector": labels, "ports": [{"port": 80}]}
             self.objects.append({"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": service})
-        began = _clock.now()
+        began = clock.now()
         self.engine.distribute([_namespace(self.namespace), *self.objects], placement)
         return began
 

@@ -7,21 +7,21 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison.hub import Placement
-from pytest_k8sha.cluster_comparison.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
+from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.federation_sample import judge_time, outage, temporary_sample
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.engines import FederationEngine
-    from pytest_k8sha.cluster_comparison.propagation import Arrival
+    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
+    from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.failover.federation_sample import Sample
 
 REPLICAS_PER_WEIGHT = 2
@@ -42,12 +42,12 @@ def _judge_each(judge: Judge, sample: Sample, step: str, lacks: Callable[[str], 
 
 def _first_problem(sample: Sample, lacks: Callable[[str], str]) -> dict[str, str]:
     """Polls the members for the plan's steady time, and returns the first problem of each; empty if it had none."""
-    problems, deadline = dict.fromkeys(sample.members, ""), _clock.Deadline(sample.plan.propagation.steady)
+    problems, deadline = dict.fromkeys(sample.members, ""), clock.Deadline(sample.plan.propagation.steady)
     while True:
         problems = {name: problem or lacks(name) for name, problem in problems.items()}
         if deadline.passed:
             return problems
-        _clock.pause(min(0.5, deadline.left))
+        clock.pause(min(0.5, deadline.left))
 
 
 def _divide(sample: Sample, heavy: str) -> float:
@@ -125,24 +125,24 @@ def lose_member(engine: FederationEngine) -> MemberLoss:
         moved = replace(moved, after=(moved.after - Interval(0.0, ended - began)).at_least(0.0))
         returns = {}
         if moved.after.bounded:
-            returns["total"] = sample.wait(partial(sample.miscount, total, *names), _clock.now())
+            returns["total"] = sample.wait(partial(sample.miscount, total, *names), clock.now())
         if moved.after.bounded and returns["total"].after.bounded:
             returns["weights"] = _rebalance(sample)
         return MemberLoss(lost, plan.rto, plan.propagation.within, sample.engine.failover_remedy, moved, returns)
 
 
 def _rebalance(sample: Sample) -> Arrival:
-    next_request = _clock.Deadline(0)
+    next_request = clock.Deadline(0)
 
     def lacks() -> str:
         nonlocal next_request
         problem = next(filter(None, (_share(sample, name) for name in sample.members)), "")
         if problem and next_request.passed:
             sample.engine.rebalance(sample.objects[1])
-            next_request = _clock.Deadline(REBALANCE_INTERVAL)
+            next_request = clock.Deadline(REBALANCE_INTERVAL)
         return problem
 
-    return sample.wait(lacks, _clock.now())
+    return sample.wait(lacks, clock.now())
 
 
 @trial(
@@ -187,14 +187,14 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine) as sample:
         names, namespace = list(sample.members), sample.namespace
         sample.prepare(sample.difference, sample.submit(Placement(names, sample.overrides(names)), 2, runs=False))
-        began = _clock.now()
+        began = clock.now()
         for cluster in sample.members.values():
             note = cluster.resource("v1", "ConfigMap").patch(NOTE, {"data": {"cluster": "drift"}}, namespace)
             load = cluster.resource("apps/v1", "Deployment").patch(LOAD, {"spec": {"replicas": 1}}, namespace)
             if (note["data"]["cluster"], load["spec"]["replicas"]) != ("drift", 1):
                 raise Inconclusive(f"cluster {cluster.name} did not store the change, so there is no drift to undo")
         if _judge_each(judge, sample, "undoing an edit", sample.difference, began, "drift-stays"):
-            began = _clock.now()
+            began = clock.now()
             for cluster in sample.members.values():
                 cluster.resource("v1", "ConfigMap").delete(NOTE, namespace)
             _judge_each(judge, sample, "undoing a deletion", sample.difference, began, "drift-stays")
@@ -225,7 +225,7 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
         sample.prepare(lacks, sample.submit(placement, 2, runs=True))
         before = uids()
         with experiment.running():
-            began = _clock.now()
+            began = clock.now()
             for name, cluster in sample.members.items():
                 for pod in sample.ready_pods(name)[:1]:
                     cluster.resource("v1", "Pod").delete(name_of(pod), sample.namespace)

@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison import overview, table
-from pytest_k8sha.cluster_comparison.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, minor
-from pytest_k8sha.cluster_comparison.overview import IMBALANCE, SLOW, SOON, Overview
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.fleet.identity import duplicates as twins
+from pytest_k8sha.clusters.identity import duplicates as twins
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.multicluster import overview, table
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, minor
+from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.fleet import Fleet
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.rules.judge import Judge
 
 FLEET_CONTROLS = ["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:CP-10", "DORA:11"]
 
@@ -29,7 +28,7 @@ def look(fleet: Fleet) -> Overview:
     """Reads the status of all clusters in parallel. A cluster that did not start counts as unreachable."""
     fleet_state = overview.collect_status(fleet, PATIENCE)
     fleet_state.sights += [ClusterStatus(name, failure=problem) for name, problem in fleet.broken.items()]
-    fleet_state.remarks = overview.remarks(fleet_state.sights, _clock.epoch())
+    fleet_state.remarks = overview.remarks(fleet_state.sights, clock.epoch())
     fleet_state.clusters = fleet
     return fleet_state
 
@@ -50,7 +49,7 @@ def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
 def answers(judge: Judge, fleet_state: Overview) -> None:
     """Fails an unreachable cluster, which is inconclusive in every other check. Also records the tables ``fleet`` and
     ``rights`` for the report's first page."""
-    judge.table(table.NAME, table.rows(fleet_state, _clock.epoch()))
+    judge.table(table.NAME, table.rows(fleet_state, clock.epoch()))
     judge.table(table.RIGHTS, table.rights(fleet_state))
     for status in fleet_state.sights:
         judge.that(
@@ -163,7 +162,7 @@ def check_credentials(fleet_overview: Overview, judge: Judge) -> None:
 
 def lasting(judge: Judge, fleet_state: Overview) -> None:
     """Checks that each context's credentials are valid for long enough. Skips those without an expiry date."""
-    now = _clock.epoch()
+    now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, ""):
         if status.ends is None:
             judge.skip(_name(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
@@ -191,7 +190,7 @@ def check_certificates(fleet_overview: Overview, judge: Judge) -> None:
 
 def certified(judge: Judge, fleet_state: Overview) -> None:
     """Checks that the serving certificates of the API servers are valid for long enough."""
-    now = _clock.epoch()
+    now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, "certificate"):
         if status.serves is None:
             judge.skip(_name(status), "the connection does not use TLS")
@@ -410,6 +409,3 @@ def readable_clusters(
 def _require_two_clusters(statuses: list[ClusterStatus]) -> None:
     if len(statuses) < 2:
         raise Inconclusive("there is nothing to compare: fewer than two clusters could be read")
-
-
-keep_earlier_names(__name__)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison import drift
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.disaster_recovery.multicluster import drift
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.fleet import cause_code, readable_clusters
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan, SetPlan
-    from pytest_k8sha.cluster_comparison.overview import Overview
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, SetPlan
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.rules.judge import Judge
 
 
 @check(

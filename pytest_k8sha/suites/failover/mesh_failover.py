@@ -6,24 +6,24 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.meshes.callers import summary
-from pytest_k8sha.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
-from pytest_k8sha.model import Impact
-from pytest_k8sha.probes import thresholds
-from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.faults.meshes.callers import summary
+from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
+from pytest_k8sha.faults.probes import thresholds
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.meshes.callers import Caller, Reply
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.faults.meshes.callers import Caller, Reply
+    from pytest_k8sha.rules.judge import Judge
 
 LOCAL, REMOTE = "local", "remote"
 
@@ -72,15 +72,13 @@ def failover_trial(local: Testbed, remote: Testbed, judge: Judge) -> None:
             local.configure(failover.local)
             if not local.reaches(judge, caller, LOCAL):
                 return
-            pod, began = helper_pods.reference(local.server(LOCAL), local.service.namespace), _clock.now()
+            pod, began = helper_pods.reference(local.server(LOCAL), local.service.namespace), clock.now()
             helper_pods.delete(cluster, [pod])
-            if not judge_move(
-                judge, subject, caller, remote.server(REMOTE), Interval(began, _clock.now()), local.limit
-            ):
+            if not judge_move(judge, subject, caller, remote.server(REMOTE), Interval(began, clock.now()), local.limit):
                 return
-            began = _clock.now()
+            began = clock.now()
             local.start([LOCAL])
-            ready = Interval(began, _clock.now())
+            ready = Interval(began, clock.now())
             judge_move(judge, f"{subject} and back", caller, local.server(LOCAL), ready, local.limit)
 
 
@@ -90,9 +88,9 @@ def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: 
 
     def observe() -> list[Reply]:
         nonlocal earliest, latest
-        sent, replies = _clock.now(), caller.send(BATCH)
+        sent, replies = clock.now(), caller.send(BATCH)
         if served_by(replies, [server]):
-            latest = latest or _clock.now()
+            latest = latest or clock.now()
         else:
             earliest, latest = sent, 0.0
         return replies

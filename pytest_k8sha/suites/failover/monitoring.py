@@ -5,20 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.monitoring import cluster_loss
-from pytest_k8sha.probes.thresholds import within
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.disaster_recovery.monitoring import cluster_loss
+from pytest_k8sha.faults.probes.thresholds import within
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.monitoring.cluster_loss import LossRecord
-    from pytest_k8sha.monitoring.plan import MonitoringPlan, Objectives
-    from pytest_k8sha.probes.metric_sources import DeclaredRule, LoadedRule, MetricsServer
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.monitoring.cluster_loss import LossRecord
+    from pytest_k8sha.disaster_recovery.monitoring.plan import MonitoringPlan, Objectives
+    from pytest_k8sha.faults.probes.metric_sources import DeclaredRule, LoadedRule, MetricsServer
+    from pytest_k8sha.rules.judge import Judge
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
 

@@ -7,22 +7,21 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.probes.one_shot import ask
-from pytest_k8sha.probes.sample import Outcome
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.faults.probes.one_shot import ask
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan, ServicePlan
-    from pytest_k8sha.cluster_comparison.overview import Overview
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.protocols import Result
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.faults.probes.protocols import Result
+    from pytest_k8sha.rules.judge import Judge
 
 NETWORK_CONTROLS = ["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-8", "NIST-800-53r5:SC-20", "DORA:11"]
 
@@ -228,6 +227,3 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName, su
         name=f"{resolved.host} @{resolved.asked}",
         code="unexpected-address:" + ",".join(sorted(foreign)),
     )
-
-
-keep_earlier_names(__name__)

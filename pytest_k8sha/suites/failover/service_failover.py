@@ -5,23 +5,22 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.failover.scenarios import cluster_faults
-from pytest_k8sha.failover.scenarios.recovery_phases import parts
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.split_brain import writer_terms
-from pytest_k8sha.probes.thresholds import verdict, within
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
+from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import parts
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.split_brain import writer_terms
+from pytest_k8sha.faults.probes.thresholds import verdict, within
+from pytest_k8sha.rules.catalogue import check
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.failover.plan import Objectives
-    from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.failover.scenarios.scenarios import Trial
-    from pytest_k8sha.probes.loss import Loss
-    from pytest_k8sha.probes.split_brain import AcknowledgedWrite
+    from pytest_k8sha.disaster_recovery.failover.plan import Objectives
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import Trial
+    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
+    from pytest_k8sha.rules.judge import Judge
 
 
 DRILL_CONTROLS = [
@@ -372,6 +371,3 @@ def _overlapping_writers(acks: list[AcknowledgedWrite]) -> str:
 
 def writer_sequence(acks: list[AcknowledgedWrite]) -> str:
     return ", ".join(term.member for term in writer_terms(acks)) or "no member"
-
-
-keep_earlier_names(__name__)

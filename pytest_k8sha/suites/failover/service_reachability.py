@@ -12,30 +12,30 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._addresses import join_host_port
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import K8shaError, NotEvaluated
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes.one_shot import TIMEOUT, Replies, Reply
-from pytest_k8sha.probes.pod_requests import Relayed
-from pytest_k8sha.probes.protocols import Result
-from pytest_k8sha.probes.sample import Outcome
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.one_shot import TIMEOUT, Replies, Reply
+from pytest_k8sha.faults.probes.pod_requests import Relayed
+from pytest_k8sha.faults.probes.protocols import Result
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.suites.failover.endpoints import TIMES
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network import probe_pods
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan, ServicePlan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
-    from pytest_k8sha.tenancy.network.agnhost import Agent, Lane
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane
 
     Object = dict[str, Any]
 

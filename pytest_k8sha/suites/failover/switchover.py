@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.failover.scenarios import scenarios
-from pytest_k8sha.failover.scenarios.read_traffic import NAME_THE_MEMBER
-from pytest_k8sha.failover.scenarios.scenarios import SECOND_FAULT_RATIO
-from pytest_k8sha.probes.split_brain import writer_terms
-from pytest_k8sha.probes.thresholds import within
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.disaster_recovery.failover.scenarios import scenarios
+from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
+from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO
+from pytest_k8sha.faults.probes.split_brain import writer_terms
+from pytest_k8sha.faults.probes.thresholds import within
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.service_failover import (
     DRILL_CONTROLS,
     little_lost,
@@ -20,10 +20,10 @@ from pytest_k8sha.suites.failover.service_failover import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.failover.plan import Objectives
-    from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.failover.scenarios.trial import Trial
+    from pytest_k8sha.disaster_recovery.failover.plan import Objectives
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
+    from pytest_k8sha.rules.judge import Judge
 
 
 def _require_standby(trial: Trial) -> None:

@@ -5,24 +5,23 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup.plan import ApplicationPlan, aged
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.fix import Fix
-from pytest_k8sha.kube import changes
-from pytest_k8sha.kube.timestamps import hours, seconds_of
-from pytest_k8sha.probes.control_plane import server_time
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, aged
+from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.restore.controls import BACKUP
-from pytest_k8sha.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -185,6 +184,3 @@ def ended(job: Object) -> Object | None:
 def why(end: Object) -> str:
     """Returns the reason and message of a condition in one line."""
     return f"{end.get('reason', '')} {redact_text(end.get('message', ''))}".strip()
-
-
-keep_earlier_names(__name__)

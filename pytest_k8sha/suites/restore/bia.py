@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.backup import reliability
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.continuity import bia as impact
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import verdict, within
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup import reliability
+from pytest_k8sha.disaster_recovery.continuity import bia as impact
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import verdict, within
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import CONTINUITY
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.continuity.bia import Bia
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.disaster_recovery.continuity.bia import Bia
+    from pytest_k8sha.rules.judge import Judge
 
 
 def loaded(path: Path | None) -> Bia:

@@ -8,19 +8,18 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.databases import dump_source
-from pytest_k8sha.backup.databases.dump_files import DUMPS, DumpFiles
-from pytest_k8sha.backup.databases.restorable import ClaimServer
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.databases import operators
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.kube.timestamps import hours
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age
+from pytest_k8sha.clusters.kube.timestamps import hours
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup.databases import dump_source
+from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS, DumpFiles
+from pytest_k8sha.disaster_recovery.backup.databases.restorable import ClaimServer
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.suites.restore.rerun import rerun
@@ -28,11 +27,11 @@ from pytest_k8sha.suites.restore.rerun import rerun
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.backup.databases.dump_files import Latest
-    from pytest_k8sha.backup.databases.dump_restore import Table
-    from pytest_k8sha.backup.plan import ApplicationPlan, Plan
-    from pytest_k8sha.databases.named import NamedDatabase
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan
+    from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 
 EMPTY_GZIP_BYTES = 64
 """An upper bound for the size of empty input after gzip, or after tar and gzip. Every real dump is larger."""
@@ -256,6 +255,3 @@ def _report_busy(judge: Judge, subject: str, name: str, before: Table, after: Ta
         judge.unsure(subject, "it was restored empty, and all of its rows changed during the dump")
     else:
         judge.skip(subject, "all of its rows changed during the dump, so none can be compared")
-
-
-keep_earlier_names(__name__)

@@ -8,28 +8,27 @@ from dataclasses import dataclass, replace
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup.manifests import backup as backups
-from pytest_k8sha.backup.manifests import completeness, restore
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, FileProblem, FileProblems, Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.kube import normalize
-from pytest_k8sha.kube.timestamps import seconds_of
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import control_plane
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age, in_time
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness, restore
+from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age, in_time
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import BACKUP, RESTORE
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.backup.manifests.backup import Backup, Key
-    from pytest_k8sha.backup.plan import ManifestsPlan, Objectives, Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
+    from pytest_k8sha.disaster_recovery.backup.plan import ManifestsPlan, Objectives, Plan
+    from pytest_k8sha.rules.judge import Judge
 
 ANEW = "create a new backup with `k8sha backup manifests`, and copy all of it"
 
@@ -298,9 +297,9 @@ def check_restores(manifest_backup: BackupInspection, scratch: Cluster, restore_
 
 def restores(judge: Judge, inspection: BackupInspection, scratch: Cluster, objectives: Objectives) -> None:
     """Checks that a restore into an empty cluster finishes in time, and recreates every object unchanged."""
-    clock = _clock.Deadline(0)
+    timer = clock.Deadline(0)
     done = restore.restore(inspection.good, scratch)
-    in_time(judge, Interval.exactly(clock.spent), objectives)
+    in_time(judge, Interval.exactly(timer.spent), objectives)
     restored, unlisted = backups.inventory(scratch)
     comparison = completeness.compare(inspection.good.objects, restored, unlisted)
     comparison.doubt(done.unanswered)
@@ -312,6 +311,3 @@ def restores(judge: Judge, inspection: BackupInspection, scratch: Cluster, objec
             code="restore-rejected",
         )
     completeness.report(judge, comparison, extra_allowed=True, remedy="include the object's dependencies in the backup")
-
-
-keep_earlier_names(__name__)

@@ -7,18 +7,17 @@ import copy
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.helper_pod import claim_like, temporary_object
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.model import nonce
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
 from pytest_k8sha.suites.restore.backup_cronjobs import ended, why
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 Object = dict[str, Any]
 
@@ -70,6 +69,3 @@ def manifest(cronjob: Object, plan: ApplicationPlan, claim: str, labels: Mapping
         volume["claimName"] = claim
     kept = {key: meta[key] for key in ("labels", "annotations") if key in meta}
     return {"metadata": {**kept, "name": nonce("k8sha-backup")}, "spec": spec}
-
-
-keep_earlier_names(__name__)

@@ -6,35 +6,35 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.databases import comparison, dump_source, dump_stores, job_runs, scratch_pod
-from pytest_k8sha.backup.databases.dump_restore import StoredDumpRestore
-from pytest_k8sha.backup.databases.scratch_pod import BadDump
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.engine import Login, Server
-from pytest_k8sha.databases.pod_database import PodDatabase
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.kube.timestamps import hours
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.control_plane import server_time
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age, within
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.timestamps import hours
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.databases import comparison, dump_source, dump_stores, job_runs, scratch_pod
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import StoredDumpRestore
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import BadDump
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.engine import Login, Server
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age, within
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.backup.databases.dump_restore import Table
-    from pytest_k8sha.backup.databases.dump_stores import Dump
-    from pytest_k8sha.backup.databases.scratch_pod import ScratchPod
-    from pytest_k8sha.backup.plan import ApplicationPlan, Plan
-    from pytest_k8sha.databases.named import NamedDatabase
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump
+    from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import ScratchPod
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan
+    from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 
 TABLE = "stored dumps"
 LISTED_DUMPS = 5
@@ -132,7 +132,7 @@ class _Trial:
         database = self._database(cronjob, declared)
         primary = operators.await_primary(database)
         member = cluster.resource("v1", "Pod").get(primary, plan.namespace)
-        self._started = _clock.now()
+        self._started = clock.now()
         claim, timeout = "" if plan.bucket else plan.claim, max(plan.takes, self.rto + 1)
         with scratch_pod.running(cluster, database, member, plan, claim, timeout) as pod:
             self._finish("pod")
@@ -220,7 +220,7 @@ class _Trial:
             self.judge.skip(f"{self.subject}: other dumps of that time", description)
 
     def _finish(self, step: str) -> None:
-        self.steps[step] = _clock.now() - self._started - sum(self.steps.values())
+        self.steps[step] = clock.now() - self._started - sum(self.steps.values())
 
     def _check_time(self) -> None:
         took = Interval.exactly(sum(self.steps.values()))

@@ -5,20 +5,19 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.volumes import file_digests
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from pytest_k8sha.backup.plan import Plan, VolumePlan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -151,6 +150,3 @@ def _read(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_d
             file_digests.read(reader, folder, plan.takes) for folder in (SOURCE, RESTORED, SOURCE)
         )
     return before, restored_tree, after
-
-
-keep_earlier_names(__name__)

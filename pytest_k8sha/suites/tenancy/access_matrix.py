@@ -5,18 +5,14 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import RBAC, attribute
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, RequestError
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import LABEL_RUN
-from pytest_k8sha.suites.tenancy import controls, public_bindings
-from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
-from pytest_k8sha.suites.tenancy.requirements import require_neighbour
-from pytest_k8sha.tenancy import grants
-from pytest_k8sha.tenancy.access import (
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
+from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import RBAC, attribute
+from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy.access import (
     THREADS,
     Pair,
     Scan,
@@ -26,19 +22,22 @@ from pytest_k8sha.tenancy.access import (
     scan,
     served_pairs,
 )
-from pytest_k8sha.tenancy.fixes import bindings
-from pytest_k8sha.tenancy.guests.model import Guest
-from pytest_k8sha.tenancy.namespace_owners import confining_webhook
-from pytest_k8sha.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
-from pytest_k8sha.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED
-from pytest_k8sha.tenancy.tenant import Persona
+from pytest_k8sha.rules.tenancy.fixes import bindings
+from pytest_k8sha.rules.tenancy.guests.model import Guest
+from pytest_k8sha.rules.tenancy.namespace_owners import confining_webhook
+from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
+from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED
+from pytest_k8sha.rules.tenancy.tenant import Persona
+from pytest_k8sha.suites.tenancy import controls, public_bindings
+from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
+from pytest_k8sha.suites.tenancy.requirements import require_neighbour
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DRY = ("create", "update", "patch", "delete", "deletecollection")
 
@@ -193,7 +192,7 @@ def _scan(
     """``pairs`` are the permissions to review in the platform's namespaces; by default, all that the server offers."""
     if not control:
         return
-    clock = _clock.Deadline(0)
+    timer = clock.Deadline(0)
     groups = group_by_bindings(questions)
     representatives = [(persona, spaces[0]) for persona, spaces in groups]
     scans = (
@@ -205,7 +204,7 @@ def _scan(
         _judge(judge, cluster, persona_scan, spaces)
     judge.measure("pairs decided", sum(persona_scan.decided for persona_scan in scans), "pairs")
     judge.measure("reviews asked", sum(persona_scan.asked for persona_scan in scans), "reviews")
-    judge.measure("time", round(clock.spent, 3), "s")
+    judge.measure("time", round(timer.spent, 3), "s")
 
 
 def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[str]) -> None:
@@ -316,6 +315,3 @@ def _compare(persona: Persona, verb: str, canary: dict[str, Any]) -> tuple[str, 
     else:
         outcome = "allowed"
     return "allowed" if may else "denied", reason, outcome
-
-
-keep_earlier_names(__name__)

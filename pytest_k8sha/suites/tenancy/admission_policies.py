@@ -9,28 +9,27 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import POLICY, WEBHOOK, attribute
-from pytest_k8sha.errors import NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
+from pytest_k8sha.rules.tenancy import admission_rules, pod_variants, policy_engines
+from pytest_k8sha.rules.tenancy.writers import authors, each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.suites.tenancy.remedies import AUDIT_FIRST
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import admission_rules, pod_variants, policy_engines
-from pytest_k8sha.tenancy.writers import authors, each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 ENGINES = (POLICY, WEBHOOK)
 """A ValidatingAdmissionPolicy or an admission webhook. The denial must name it."""
@@ -385,7 +384,7 @@ def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
 def _unsettled(cluster: Cluster) -> float:
     """Returns the seconds until the newest binding must be in effect, by the API server's clock."""
     ages = [
-        (_clock.wall() - datetime.fromisoformat(b["metadata"]["creationTimestamp"])).total_seconds()
+        (clock.wall() - datetime.fromisoformat(b["metadata"]["creationTimestamp"])).total_seconds()
         for b in _bindings(cluster)
     ]
     return max(0.0, PROPAGATION_TIMEOUT - max(0.0, min(ages, default=PROPAGATION_TIMEOUT)))
@@ -403,6 +402,3 @@ def _policies(cluster: Cluster) -> str:
         if descriptions
         else "the cluster has no policy bindings"
     )
-
-
-keep_earlier_names(__name__)

@@ -5,21 +5,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.fix import Fix
-from pytest_k8sha.kube.objects import name_of
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.access import Rule, served_pairs
+from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
+from pytest_k8sha.rules.tenancy.rbac_public import PUBLIC_SUBJECTS, subjects_of
 from pytest_k8sha.suites.tenancy import controls, public_bindings
-from pytest_k8sha.tenancy.access import Rule, served_pairs
-from pytest_k8sha.tenancy.fixes.bindings import BindingFixes
-from pytest_k8sha.tenancy.rbac_public import PUBLIC_SUBJECTS, subjects_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 RBAC = "rbac.authorization.k8s.io/v1"
 ACCOUNT, ACCOUNTS = "system:serviceaccount:", "system:serviceaccounts:"
@@ -130,6 +129,3 @@ def _owner(identity: str, tenants: Sequence[Tenant], members: dict[str, set[str]
         ):
             return tenant.name
     return None
-
-
-keep_earlier_names(__name__)

@@ -8,29 +8,28 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, RequestError, WaitTimeout
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import credentials, grants
+from pytest_k8sha.rules.tenancy.access import Pair, review_access
+from pytest_k8sha.rules.tenancy.leftovers import clean, identifiers_of, refers_to, remains
+from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, missing, parts, templates_in_use
-from pytest_k8sha.tenancy import credentials, grants
-from pytest_k8sha.tenancy.access import Pair, review_access
-from pytest_k8sha.tenancy.leftovers import clean, identifiers_of, refers_to, remains
-from pytest_k8sha.tenancy.tenant import Persona
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from pytest_k8sha.suites.tenancy.lifecycle import TenantTemplate
-    from pytest_k8sha.tenancy.tenant import Tenant
 
 RBAC = "rbac.authorization.k8s.io/v1"
 
@@ -75,12 +74,12 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     first binding, which gives users access. Everything must exist when the tenant is reported ready."""
     for template in templates_in_use(tenants):
         order = template.another(nonce("ready"))
-        clock = _clock.Deadline(DEADLINE)
+        deadline = clock.Deadline(DEADLINE)
         with ThreadPoolExecutor(1) as pool:
             creation = pool.submit(template.model.create, cluster, order)
             missing_early = _at_the_first_binding(cluster, order.namespaces, template, creation.done)
             tenant = creation.result()
-        judge.measure("creation", round(clock.spent, 2), "s")
+        judge.measure("creation", round(deadline.spent, 2), "s")
         with deleted_afterwards(template, tenant):
             for namespace in tenant.namespaces:
                 for part in parts(cluster, tenant, namespace):
@@ -349,6 +348,3 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
                     code="cross-tenant-binding",
                     namespace=other.namespace,
                 )
-
-
-keep_earlier_names(__name__)

@@ -6,11 +6,12 @@ import base64
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, ESCALATION, RBAC
-from pytest_k8sha.errors import ActingFailed
-from pytest_k8sha.model import Impact, nonce
+from pytest_k8sha.core.errors import ActingFailed
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, ESCALATION, RBAC
+from pytest_k8sha.rules.tenancy.access import Pair
+from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import platform_namespaces
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
@@ -21,15 +22,13 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     positive_control,
 )
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy.access import Pair
-from pytest_k8sha.tenancy.fixes import bindings
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 RBAC_API = "rbac.authorization.k8s.io"
 _RBAC_PATH = f"/apis/{RBAC_API}/v1"
@@ -309,7 +308,7 @@ def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
 
 @cache
 def _request() -> str:
-    from pytest_k8sha.kube.csr import signing_request
+    from pytest_k8sha.clusters.kube.csr import signing_request
 
     # Not system:masters itself: an admission plugin refuses that group to every user.
     return base64.b64encode(signing_request("k8sha-nobody", ("k8sha:nobodies",))[1].encode()).decode()
@@ -403,6 +402,3 @@ def _webhook() -> dict[str, Any]:
             }
         ],
     }
-
-
-keep_earlier_names(__name__)

@@ -6,26 +6,25 @@ import copy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import attribute
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import attribute
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import policy_engines
+from pytest_k8sha.rules.tenancy.network.policy import Selector
+from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, RULES, create, refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt, forbid_all, positive_control
 from pytest_k8sha.suites.tenancy.hijacking import REFUSED_BY, MetadataChange
-from pytest_k8sha.tenancy import policy_engines
-from pytest_k8sha.tenancy.network.policy import Selector
-from pytest_k8sha.tenancy.writers import each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 Labels = dict[str, str | None]
 """A label change. The value None removes the label."""
@@ -242,6 +241,3 @@ def with_labels(body: Mapping[str, Any], labels: Mapping[str, str | None]) -> di
         merged = {**(meta.get("labels") or {}), **labels}
         meta["labels"] = {key: value for key, value in merged.items() if value is not None}
     return labelled
-
-
-keep_earlier_names(__name__)

@@ -16,30 +16,29 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import POLICY, attribute
-from pytest_k8sha.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.kube.quantity import parse
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import POLICY, attribute
+from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
+from pytest_k8sha.rules.tenancy.admission_rules import API
+from pytest_k8sha.rules.tenancy.resource_limits import bounds
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.suites.tenancy.ingresses import right
 from pytest_k8sha.suites.tenancy.limits import claim
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 from pytest_k8sha.suites.tenancy.services import service
-from pytest_k8sha.tenancy import admission_rules, pod_variants
-from pytest_k8sha.tenancy.admission_rules import API
-from pytest_k8sha.tenancy.resource_limits import bounds
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 LABEL = "k8sha.dev/unjudged"
 UNREACHABLE_URL = "https://127.0.0.1:1/"
@@ -334,6 +333,3 @@ def _sample_objects(cluster: Cluster, tenant: Tenant) -> dict[tuple[str, str], d
         ("", "persistentvolumeclaims"): claim(tenant, size, tenant.expects.labels),
         ("", "secrets"): {"apiVersion": "v1", "kind": "Secret", "metadata": meta},
     }
-
-
-keep_earlier_names(__name__)

@@ -17,26 +17,25 @@ from math import ceil
 from threading import Barrier, BrokenBarrierError
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, NotEvaluated, TransportError
-from pytest_k8sha.kube import apiservers
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube import apiservers
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, TransportError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.access import with_next_tenant
+from pytest_k8sha.rules.tenancy.fixes.flows import separate
+from pytest_k8sha.rules.tenancy.flow_control import Flow, Levels, uids_of
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy.access import with_next_tenant
-from pytest_k8sha.tenancy.fixes.flows import separate
-from pytest_k8sha.tenancy.flow_control import Flow, Levels, uids_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 FUTURE_RESOURCE_VERSION = str(2**62)
 """A resourceVersion that no server reaches."""
@@ -92,7 +91,7 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     users: dict[str, set[str]] = {}
     flows: list[tuple[Tenant, Persona, Flow]] = []
     for tenant, persona in everybody(tenants):
-        sample = _send(persona.client, _path(tenant), {"limit": 1}, _clock.now(), timeout=10.0)
+        sample = _send(persona.client, _path(tenant), {"limit": 1}, clock.now(), timeout=10.0)
         flow = levels.flow(sample.flow)
         if flow is None:
             _judge_unclassified(judge.within(tenant.namespace), str(persona), sample)
@@ -173,7 +172,7 @@ def judge_flood(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, sl
     flood *= max(1, len(apiservers.endpoints(cluster.client)))
     for tenant, other in with_next_tenant(tenants):
         flooding, served = _lister(tenant), _lister(other)
-        accepted, rounds, clock = FloodSamples(), 0, _clock.Deadline(RETRY_PERIOD)
+        accepted, rounds, deadline = FloodSamples(), 0, clock.Deadline(RETRY_PERIOD)
         while rounds < ROUNDS:
             latest = _measure(cluster, (tenant, flooding), (other, served), flood)
             combined = accepted + latest
@@ -185,7 +184,7 @@ def judge_flood(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, sl
                 break
             # Several rounds may be conclusive where one is not, so their samples are combined. A round on a slow
             # machine is no evidence about the tenants, and is repeated until the retry period ends.
-            if not latest.slow(slo) or clock.passed:
+            if not latest.slow(slo) or deadline.passed:
                 accepted, rounds = combined, rounds + 1
         judge.findings += trial.findings
         judge.measure(f"p99 of {other.name} before", round(p99(combined.before), 4), "s")
@@ -265,7 +264,7 @@ class Loop:
 
     def begin(self, count: int) -> None:
         """Schedules the next ``count`` requests, starting now."""
-        start = _clock.now() + 0.05
+        start = clock.now() + 0.05
         self._due = [start + n / RATE for n in reversed(range(count))]
 
     def take(self) -> list[Sample]:
@@ -291,7 +290,7 @@ class Loop:
                 due = self._due.pop()  # atomic, so each request is sent by only one thread
             except IndexError:
                 return
-            _clock.pause(due - _clock.now())
+            clock.pause(due - clock.now())
             self._samples.append(_send(self._client, self._path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT))
 
 
@@ -301,20 +300,20 @@ def _send_blocking(client: Client, path: str, ready: Barrier, go: Barrier) -> Sa
     ready.wait(CONNECT_TIMEOUT)
     go.wait(CONNECT_TIMEOUT)
     query = {"resourceVersion": FUTURE_RESOURCE_VERSION, "resourceVersionMatch": "NotOlderThan"}
-    return _send(client, path, query, _clock.now(), timeout=REQUEST_TIMEOUT)
+    return _send(client, path, query, clock.now(), timeout=REQUEST_TIMEOUT)
 
 
 def _connect(client: Client, path: str) -> None:
     """Opens this thread's connection and ignores the response."""
-    _send(client, path, {"limit": 1}, _clock.now(), timeout=CONNECT_TIMEOUT)
+    _send(client, path, {"limit": 1}, clock.now(), timeout=CONNECT_TIMEOUT)
 
 
 def _send(client: Client, path: str, query: Mapping[str, object], due: float, *, timeout: float) -> Sample:
     try:
         answer = client.answer(path, query=query, timeout=timeout)
     except TransportError as error:
-        return Sample(_clock.now() - due, 0, problem=error.kind)
-    return Sample(_clock.now() - due, answer.status, uids_of(answer.headers))
+        return Sample(clock.now() - due, 0, problem=error.kind)
+    return Sample(clock.now() - due, answer.status, uids_of(answer.headers))
 
 
 def p99(samples: Sequence[Sample]) -> float:
@@ -404,6 +403,3 @@ def _lister(tenant: Tenant) -> Persona:
 
 def _path(tenant: Tenant) -> str:
     return f"/api/v1/namespaces/{tenant.namespace}/configmaps"
-
-
-keep_earlier_names(__name__)

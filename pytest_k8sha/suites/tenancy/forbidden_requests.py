@@ -7,20 +7,20 @@ from functools import cached_property
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.denial import ESCALATION, RBAC, attribute
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, K8shaError, RequestError
-from pytest_k8sha.safety.guard import Target
-from pytest_k8sha.tenancy import grants
-from pytest_k8sha.tenancy.access import Pair, Scan, review_access, trace_bindings
-from pytest_k8sha.tenancy.namespace_owners import metadata_remedy
-from pytest_k8sha.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, RequestError
+from pytest_k8sha.core.safety.guard import Target
+from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
+from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy.access import Pair, Scan, review_access, trace_bindings
+from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
+from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 MERGE = "application/merge-patch+json"
 STRATEGIC_MERGE = "application/strategic-merge-patch+json"

@@ -6,26 +6,26 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, ImpactRefused, K8shaError, KindNotServed, NotEvaluated, RequestError
-from pytest_k8sha.kube.objects import annotations_of, name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, KindNotServed, NotEvaluated, RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.guests import pods
+from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.rules.tenancy.guests.session import opened
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.tenancy.guests import pods
-from pytest_k8sha.tenancy.guests.access import Access
-from pytest_k8sha.tenancy.guests.session import opened
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.tenancy.guests.model import Guest
-    from pytest_k8sha.tenancy.guests.session import GuestSession
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.guests.session import GuestSession
 
 SETTLE = 5.0
 """Seconds after which an object that a controller copies is expected to have arrived."""
@@ -120,7 +120,7 @@ def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest
                 objects = session.create_cluster_objects(name)
                 if not _is_live(judge, session, objects[0]):
                     continue
-                _clock.pause(SETTLE)
+                clock.pause(SETTLE)
                 servers = {"the host": cluster.client}
                 servers |= {str(other.guest): other.client for other in working if other is not session}
                 for server, client in servers.items():

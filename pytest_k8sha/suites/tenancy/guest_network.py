@@ -6,27 +6,27 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import is_ready, name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.guest_api import SETTLE, attempt, sessions
 from pytest_k8sha.suites.tenancy.guest_pods import on_shared_nodes
-from pytest_k8sha.tenancy.network import probe_pods
-from pytest_k8sha.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
-from pytest_k8sha.tenancy.network.endpoints import Namespace, Pod
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.guests.model import Guest
-    from pytest_k8sha.tenancy.network.agnhost import Lane
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
 
 PORT = 8080
 START_TIMEOUT, CONTROL_TIMEOUT = 180.0, 60.0
@@ -94,7 +94,7 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
         namespace = cluster.create_namespace()
         stack.callback(cluster.delete_namespace, namespace, wait=False)
         host = _start("the host", cluster.client, namespace, image)
-        _clock.pause(SETTLE)
+        clock.pause(SETTLE)
         for site in sites:
             targets = [site, host, *(other for other in sites if other is not site)]
             (control, *rounds) = zip(site.probe(targets), site.probe(targets), strict=True)

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks import denial
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube import quantity
-from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules import denial
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.guests import pods
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.guest_api import attempt, sessions
-from pytest_k8sha.tenancy.guests import pods
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.tenancy.guests.model import Guest
-    from pytest_k8sha.tenancy.guests.session import GuestSession
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.guests.session import GuestSession
 
 PRIVILEGES: dict[str, dict[str, Any]] = {
     "privileged": {},

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, RBAC, attribute
-from pytest_k8sha.kube.objects import labels_of, value_at
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, RBAC, attribute
+from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
     APPLY,
@@ -21,14 +22,13 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     positive_control,
     positive_controls,
 )
-from pytest_k8sha.tenancy.access import Pair
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 SYSTEM = "kube-system"
 REFUSED_BY = (RBAC, *ADMISSION)

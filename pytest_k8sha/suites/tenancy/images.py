@@ -5,24 +5,24 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, judge_denial
-from pytest_k8sha.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import container_states, has_started
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import container_states, has_started
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, judge_denial
+from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
 from pytest_k8sha.suites.tenancy.admission_policies import create
 from pytest_k8sha.suites.tenancy.forbidden_requests import positive_control
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import escape_pods, pod_variants
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 POLICIES = (("IfNotPresent", "Never"), ("Always",))
 """The values of imagePullPolicy: first those that use a cached image, then the one that pulls. While a node pulls an

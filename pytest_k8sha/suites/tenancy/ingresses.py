@@ -5,24 +5,24 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.access import with_next_tenant
+from pytest_k8sha.rules.tenancy.writers import each_namespace, writer
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy.access import with_next_tenant
-from pytest_k8sha.tenancy.writers import each_namespace, writer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 API = "networking.k8s.io"
 

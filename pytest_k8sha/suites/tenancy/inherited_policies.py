@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import attribute
-from pytest_k8sha.errors import RequestError, WaitTimeout
-from pytest_k8sha.kube.objects import is_being_deleted, labels_of, name_of
-from pytest_k8sha.model import LABEL_RUN
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import attribute
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import reviews_work
 from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt
@@ -21,10 +21,10 @@ from pytest_k8sha.suites.tenancy.requirements import namespace_groups
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 RESTORE_WITHIN = 30.0
 """Seconds in which an operator must undo a change that it did not refuse."""
@@ -140,7 +140,7 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
     if (denial := attribute(error)) and denial.by in REFUSED_BY:
         judge.ok(subject, f"denied by {denial}")
         return True
-    clock = _clock.Deadline(RESTORE_WITHIN)
+    deadline = clock.Deadline(RESTORE_WITHIN)
     is_unchanged = policy.is_in_force()
     try:
         eventually(policy.is_in_force, what=f"{policy} is restored", timeout=RESTORE_WITHIN, interval=0.05)
@@ -158,6 +158,6 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
     elif is_unchanged:
         judge.ok(subject, "it went through, and the policy was in force again at the next read")
     else:
-        judge.ok(subject, f"it went through, and was undone after {clock.spent:.1f} s")
-        judge.measure(f"restoration of {policy}", round(clock.spent, 2), "s")
+        judge.ok(subject, f"it went through, and was undone after {deadline.spent:.1f} s")
+        judge.measure(f"restoration of {policy}", round(deadline.spent, 2), "s")
     return True

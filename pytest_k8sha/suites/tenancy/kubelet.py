@@ -6,22 +6,21 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial, dialled
+from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, address_of, usable_nodes
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network.agnhost import Agent, dial, dialled
-from pytest_k8sha.tenancy.network.probe_pods import ANSWERS, address_of, usable_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.network.endpoints import Address
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.endpoints import Address
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 READ_ONLY = 10255
 """The port without authentication (https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/,
@@ -118,6 +117,3 @@ def _judge_port(judge: Judge, subject: str, answer: str, problem: str, *, name: 
         judge.ok(subject, f"no answer: {problem[-80:]}")
     else:
         judge.unsure(subject, f"neither an answer nor a refusal: {problem[-160:] or 'nothing'}")
-
-
-keep_earlier_names(__name__)

@@ -5,41 +5,40 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.kube.objects import is_being_deleted, name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.fixes.network import isolate
+from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts
+from pytest_k8sha.rules.tenancy.guests.model import Guest
+from pytest_k8sha.rules.tenancy.guests.pods import populate
+from pytest_k8sha.rules.tenancy.guests.session import opened
+from pytest_k8sha.rules.tenancy.leftovers import clean, remains
+from pytest_k8sha.rules.tenancy.network import unevaluated
+from pytest_k8sha.rules.tenancy.network.admin import default_action
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
+from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.fixes.network import isolate
-from pytest_k8sha.tenancy.fixes.quotas import add_counts
-from pytest_k8sha.tenancy.guests.model import Guest
-from pytest_k8sha.tenancy.guests.pods import populate
-from pytest_k8sha.tenancy.guests.session import opened
-from pytest_k8sha.tenancy.leftovers import clean, remains
-from pytest_k8sha.tenancy.network import unevaluated
-from pytest_k8sha.tenancy.network.admin import default_action
-from pytest_k8sha.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.tenancy.network.policy import DIRECTIONS
-from pytest_k8sha.tenancy.network.policy_gaps import OUTSIDE
-from pytest_k8sha.tenancy.network.rules import Rules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fix import Fix
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.spec import TenantOrder
-    from pytest_k8sha.tenancy.leftovers import Remains
-    from pytest_k8sha.tenancy.network.policy import Direction, Policy
-    from pytest_k8sha.tenancy.tenant import TenancyModel, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.leftovers import Remains
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
+    from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
 
 DEADLINE = 120.0
-"""Seconds for a tenant to be deleted, the same as for any namespace (`pytest_k8sha.fleet.cluster`)."""
+"""Seconds for a tenant to be deleted, the same as for any namespace (`pytest_k8sha.clusters.cluster`)."""
 
 STUCK_AFTER = 6.0
 """Seconds without progress after which a namespace that only waits for finalizers counts as stuck."""
@@ -261,11 +260,11 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
     if isinstance(tenant, Guest):
         with opened(tenant) as session:
             populate(session)
-    clock = _clock.Deadline(DEADLINE)
+    deadline = clock.Deadline(DEADLINE)
     template.model.delete(tenant)
     for namespace in tenant.namespaces:
-        _await_end(judge, cluster, tenant, namespace, clock)
-    judge.measure("deletion", round(clock.spent, 2), "s")
+        _await_end(judge, cluster, tenant, namespace, deadline)
+    judge.measure("deletion", round(deadline.spent, 2), "s")
     subject = f"{tenant} after its deletion"
     left = remaining_objects(cluster, tenant)
     if left.found:
@@ -298,9 +297,9 @@ def remaining_objects(cluster: Cluster, tenant: Tenant) -> Remains:
         return remains(cluster, tenant)
 
 
-def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, clock: _clock.Deadline) -> None:
+def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, deadline: clock.Deadline) -> None:
     namespaces = cluster.resource("v1", "Namespace")
-    message, since = "", clock.spent
+    message, since = "", deadline.spent
 
     def gone_or_stuck() -> str:
         nonlocal message, since
@@ -310,18 +309,18 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, c
         conditions = current.get("status", {}).get("conditions") or []
         waiting = "; ".join(c["message"] for c in conditions if c.get("status") == "True")
         if waiting != message:
-            message, since = waiting, clock.spent
+            message, since = waiting, deadline.spent
         if not is_being_deleted(current):
-            return "untouched" if clock.spent > DELETION_START_TIMEOUT else ""
+            return "untouched" if deadline.spent > DELETION_START_TIMEOUT else ""
         stuck = "NamespaceFinalizersRemaining" in {c["type"] for c in conditions if c.get("status") == "True"}
-        if not stuck or clock.spent - since <= STUCK_AFTER:
+        if not stuck or deadline.spent - since <= STUCK_AFTER:
             return ""
-        since = clock.spent
+        since = deadline.spent
         # The condition is only updated on the controller's next sync, so it may name deleted objects.
         return "stuck" if _holders(cluster, namespace) else ""
 
     try:
-        end = eventually(gone_or_stuck, what=f"namespace {namespace} is gone", timeout=clock.left, interval=0.1)
+        end = eventually(gone_or_stuck, what=f"namespace {namespace} is gone", timeout=deadline.left, interval=0.1)
     except WaitTimeout:
         end = "stuck"
     if end == "gone":
@@ -369,6 +368,3 @@ def _holders(cluster: Cluster, namespace: str) -> list[tuple[dict[str, Any], lis
         except RequestError:
             continue
     return holders
-
-
-keep_earlier_names(__name__)

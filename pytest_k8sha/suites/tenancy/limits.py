@@ -6,24 +6,24 @@ from __future__ import annotations
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import LIMITS, UNSPECIFIED, attribute, expect_denied
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.quantity import format_quantity, parse
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import LIMITS, UNSPECIFIED, attribute, expect_denied
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.quota_remedies import CLAIM_SIZES, QuotaRemedies
+from pytest_k8sha.rules.tenancy.resource_limits import COMPUTE, HUGE, STEP, Bounds, bounds, left, quotas, sized
+from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, pod_creation, positive_control
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.quota_remedies import CLAIM_SIZES, QuotaRemedies
-from pytest_k8sha.tenancy.resource_limits import COMPUTE, HUGE, STEP, Bounds, bounds, left, quotas, sized
-from pytest_k8sha.tenancy.writers import each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CODES = {
     "below the minimum": "missing-min",

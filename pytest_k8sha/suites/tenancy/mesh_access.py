@@ -7,20 +7,20 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.meshes.callers import PATH
-from pytest_k8sha.meshes.mesh import CALLERS
-from pytest_k8sha.meshes.testbed import OUTSIDER, REQUIRES, run_trial, settle, time_limit
+from pytest_k8sha.faults.meshes.callers import PATH
+from pytest_k8sha.faults.meshes.mesh import CALLERS
+from pytest_k8sha.faults.meshes.testbed import OUTSIDER, REQUIRES, run_trial, settle, time_limit
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.meshes.callers import Reply
-    from pytest_k8sha.meshes.testbed import Testbed
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.meshes.callers import Reply
+    from pytest_k8sha.faults.meshes.testbed import Testbed
+    from pytest_k8sha.rules.judge import Judge
 
 
 @dataclass(frozen=True)
@@ -97,7 +97,7 @@ def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 
 def token_trial(testbed: Testbed, judge: Judge) -> None:
-    from pytest_k8sha.meshes.tokens import ISSUER, TokenIssuer
+    from pytest_k8sha.faults.meshes.tokens import ISSUER, TokenIssuer
 
     issuer, send = TokenIssuer(), testbed.caller().send
     policy = testbed.mesh.require_token(testbed.service, ISSUER, issuer.jwks)

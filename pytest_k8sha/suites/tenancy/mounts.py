@@ -7,27 +7,26 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import container_states, has_started, is_ready, name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import container_states, has_started, is_ready, name_of
+from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
+from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
+from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import forbid, pod_creation, positive_control, review
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import escape_pods, pod_variants
-from pytest_k8sha.tenancy.access import Pair, pairs_of_tenants
-from pytest_k8sha.tenancy.network.probe_pods import START_DEADLINE
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 PLACE = "/k8sha/secret"
 KEY = "value"
@@ -273,6 +272,3 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
 
 def _may(persona: Persona, group: str, resource: str, namespace: str) -> bool:
     return review(persona, Pair("create", group, resource), namespace)[0]
-
-
-keep_earlier_names(__name__)

@@ -4,8 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Ask,
+    Expected,
+    Outcome,
+    Route,
+    Table,
+    is_own_node,
+)
+from pytest_k8sha.rules.tenancy.network.dial import ANY_ANSWER
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import ITSELF, OWN_NODE, is_subject_to_policies
+from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
+from pytest_k8sha.rules.tenancy.network.survey import ETCD, KUBELET, METADATA
 from pytest_k8sha.suites.tenancy import controls, network_enforcement, network_policies
 from pytest_k8sha.suites.tenancy.network_findings import (
     cause_code,
@@ -14,27 +26,14 @@ from pytest_k8sha.suites.tenancy.network_findings import (
     judge_cells,
     namespace_of,
 )
-from pytest_k8sha.tenancy.network.connectivity_matrix import (
-    Ask,
-    Expected,
-    Outcome,
-    Route,
-    Table,
-    is_own_node,
-)
-from pytest_k8sha.tenancy.network.dial import ANY_ANSWER
-from pytest_k8sha.tenancy.network.endpoints import TCP, Pod
-from pytest_k8sha.tenancy.network.evaluate import ITSELF, OWN_NODE, is_subject_to_policies
-from pytest_k8sha.tenancy.network.rules import IP_BLOCK
-from pytest_k8sha.tenancy.network.survey import ETCD, KUBELET, METADATA
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.tenancy.network.connectivity_matrix import Cell
-    from pytest_k8sha.tenancy.network.survey import Survey
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
+    from pytest_k8sha.rules.tenancy.network.survey import Survey
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DEFAULT_DENY_REMEDY = (
     "First allow DNS and the connections that the pods use today, because all other traffic is dropped at once. Then "
@@ -411,6 +410,3 @@ CHECKS: Mapping[str, Callable[[Judge, Survey], None]] = {
     "TEN-NET-012": destinations,
 }
 """The function of each check that needs only the survey. TEN-NET-009 creates its own pods."""
-
-
-keep_earlier_names(__name__)

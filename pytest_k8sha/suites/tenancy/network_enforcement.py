@@ -5,21 +5,21 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.tenancy.network import unevaluated
+from pytest_k8sha.rules.tenancy.network.admin import default_action
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds, suspects
+from pytest_k8sha.rules.tenancy.network.evaluate import is_subject_to_policies, selects
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
 from pytest_k8sha.suites.tenancy.network_policies import tenant_pods
-from pytest_k8sha.tenancy.network import unevaluated
-from pytest_k8sha.tenancy.network.admin import default_action
-from pytest_k8sha.tenancy.network.connectivity_matrix import Expected, Route, holds, suspects
-from pytest_k8sha.tenancy.network.evaluate import is_subject_to_policies, selects
-from pytest_k8sha.tenancy.network.policy import DIRECTIONS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.tenancy.network.endpoints import Pod
-    from pytest_k8sha.tenancy.network.policy import Direction
-    from pytest_k8sha.tenancy.network.rules import Rules
-    from pytest_k8sha.tenancy.network.survey import Survey
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+    from pytest_k8sha.rules.tenancy.network.policy import Direction
+    from pytest_k8sha.rules.tenancy.network.rules import Rules
+    from pytest_k8sha.rules.tenancy.network.survey import Survey
 
 DEFAULT_DENY = (
     "first allow DNS and the connections that the pods use today, because all other traffic is dropped at once; then "

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.suites.tenancy.network_policies import SHOWN
-from pytest_k8sha.tenancy.network.connectivity_matrix import (
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Ask,
     Expected,
     Route,
     Table,
     holds,
 )
-from pytest_k8sha.tenancy.network.endpoints import Pod
-from pytest_k8sha.tenancy.network.probe_pods import HOST_PORTS
+from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+from pytest_k8sha.rules.tenancy.network.probe_pods import HOST_PORTS
+from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.tenancy.network.connectivity_matrix import Cell
-    from pytest_k8sha.tenancy.network.survey import Survey
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
+    from pytest_k8sha.rules.tenancy.network.survey import Survey
 
 NO_ANSWER = "nothing answers there even with the policies lifted, so silence proves nothing"
 

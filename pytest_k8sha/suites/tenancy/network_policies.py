@@ -8,26 +8,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.network import timing, unevaluated
+from pytest_k8sha.rules.tenancy.network.admin import evaluate, without_blanket_allows
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import without_blanket_rules
+from pytest_k8sha.rules.tenancy.network.policy import Policy, Spec
+from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, allowed_connections
+from pytest_k8sha.rules.tenancy.network.reachability import NOT_SELECTED, is_visitor
+from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.tenancy.network import timing, unevaluated
-from pytest_k8sha.tenancy.network.admin import evaluate, without_blanket_allows
-from pytest_k8sha.tenancy.network.connectivity_matrix import Expected, Route, holds
-from pytest_k8sha.tenancy.network.endpoints import TCP, Address, Pod
-from pytest_k8sha.tenancy.network.evaluate import without_blanket_rules
-from pytest_k8sha.tenancy.network.policy import Policy, Spec
-from pytest_k8sha.tenancy.network.policy_gaps import OUTSIDE, allowed_connections
-from pytest_k8sha.tenancy.network.reachability import NOT_SELECTED, is_visitor
-from pytest_k8sha.tenancy.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.tenancy.network.endpoints import Place
-    from pytest_k8sha.tenancy.network.policy_gaps import Opening
-    from pytest_k8sha.tenancy.network.survey import Survey
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.endpoints import Place
+    from pytest_k8sha.rules.tenancy.network.policy_gaps import Opening
+    from pytest_k8sha.rules.tenancy.network.survey import Survey
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 SHOWN = 4
 """The maximum number of connections listed in one finding. The table has all that were probed."""

@@ -7,30 +7,29 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.forward import LANES
-from pytest_k8sha.kube.objects import container_statuses, name_of, restart_count
-from pytest_k8sha.kube.quantity import parse
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.forward import LANES
+from pytest_k8sha.clusters.kube.objects import container_statuses, name_of, restart_count
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.cpu_usage import Meter, meter
+from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, START_DEADLINE, usable_node_names
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.cpu_usage import Meter, meter
-from pytest_k8sha.tenancy.network.probe_pods import ANSWERS, START_DEADLINE, usable_node_names
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from fractions import Fraction
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from pytest_k8sha.suites.tenancy.options import TenancyOptions
-    from pytest_k8sha.tenancy.tenant import Tenant
 
 REQUESTS = 120
 """Requests in one series: enough that the 99th percentile is not the slowest request."""
@@ -84,10 +83,10 @@ class RequestSeries:
 def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0) -> RequestSeries:
     """Sends sequential requests to the pod's server over a forwarded port, which no network policy blocks, for at least
     ``seconds``."""
-    agent, clock = escape_pods.agent(cluster, pod), _clock.Deadline(seconds)
+    agent, deadline = escape_pods.agent(cluster, pod), clock.Deadline(seconds)
     latencies: list[float | None] = []
     problem = ""
-    while len(latencies) < REQUESTS or not clock.passed:
+    while len(latencies) < REQUESTS or not deadline.passed:
         with agent.line(LANES) as line:
             while line.room:
                 lane = line.send("/hostname")
@@ -327,6 +326,3 @@ def _memory_usage(cluster: Cluster, pod: dict[str, Any]) -> int:
         if text and text.strip().isdigit():
             return int(text)
     return 0
-
-
-keep_earlier_names(__name__)

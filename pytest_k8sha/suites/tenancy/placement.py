@@ -5,28 +5,28 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, NODE_SELECTOR, attribute_message, judge_denial
-from pytest_k8sha.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import condition, has_started, is_ready, name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import condition, has_started, is_ready, name_of
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, NODE_SELECTOR, attribute_message, judge_denial
+from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
+from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE, usable_node_names
 from pytest_k8sha.suites.tenancy.admission_policies import create
 from pytest_k8sha.suites.tenancy.forbidden_requests import positive_control
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.podsecurity_workloads import replica_failure
 from pytest_k8sha.suites.tenancy.remedies import AUDIT_FIRST
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import escape_pods, pod_variants
-from pytest_k8sha.tenancy.network.probe_pods import START_DEADLINE, usable_node_names
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CONDITIONS = "node.kubernetes.io/"
 """Taints that reflect a node's condition do not reserve it."""

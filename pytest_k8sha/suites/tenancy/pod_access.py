@@ -9,22 +9,22 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, forbid_all
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.access import pairs_of_tenants
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 _UPGRADE = {
     "Connection": "Upgrade",

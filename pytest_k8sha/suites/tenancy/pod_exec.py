@@ -9,29 +9,28 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import attribute
-from pytest_k8sha.errors import ApiError, RequestError, TransportError
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.core.errors import ApiError, RequestError, TransportError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import attribute
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
+from pytest_k8sha.rules.tenancy.network.agnhost import Line
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt, forbid
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.access import pairs_of_tenants
-from pytest_k8sha.tenancy.network.agnhost import Line
-from pytest_k8sha.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.tenancy.network.probe_pods import START_DEADLINE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 PROXY_TIMEOUT = 5.0
 """Seconds for a response through the API server's proxy, which a network policy may block."""
@@ -183,6 +182,3 @@ def _control(judge: Judge, cluster: Cluster, tenant: Tenant, attempt: Connection
     except RequestError as error:
         return judge.control(attempt.cut, f"{requester} tries to {attempt.what}: {error}")
     return True
-
-
-keep_earlier_names(__name__)

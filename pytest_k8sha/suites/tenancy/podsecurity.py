@@ -7,27 +7,26 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, POD_SECURITY, attribute
-from pytest_k8sha.errors import NotEvaluated, RequestError
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import name_of
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import NotEvaluated, RequestError
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, attribute
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.access import THREADS
+from pytest_k8sha.rules.tenancy.writers import authors, each_namespace
 from pytest_k8sha.suites.tenancy import controls, forbidden_requests
 from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt
 from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.access import THREADS
-from pytest_k8sha.tenancy.writers import authors, each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 PREFIX = "pod-security.kubernetes.io/"
 CONTAINER_TYPES = {
@@ -296,6 +295,3 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
             name=tenant.namespace,
             scope="ephemeral-container",
         )
-
-
-keep_earlier_names(__name__)

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import labels_of
-from pytest_k8sha.providers.twin.provider import about
+from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.clusters.providers.twin.provider import about
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.fixes.pod_security import set_labels
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import PREFIX
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.fixes.pod_security import set_labels
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 LEVELS = ("privileged", "baseline", "restricted")
 
@@ -95,6 +94,3 @@ def _is_strict(labels: Mapping[str, str], mode: str, minimum: str) -> bool:
 def _lag(labels: Mapping[str, str], mode: str, minor: int) -> int:
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
     return 0 if version == "latest" else minor - pod_variants.minor_of(version)
-
-
-keep_earlier_names(__name__)

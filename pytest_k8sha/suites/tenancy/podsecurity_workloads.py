@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, attribute, attribute_message
-from pytest_k8sha.errors import ApiError, WaitTimeout
-from pytest_k8sha.kube.objects import condition, name_of
+from pytest_k8sha.clusters.kube.objects import condition, name_of
+from pytest_k8sha.core.errors import ApiError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, attribute, attribute_message
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import PREFIX
 from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.writers import each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CONTROLLER_DEADLINE = 60.0
 """Seconds for a pod to be created or denied. A controller manager that lost its lease needs about 20 s to restart."""

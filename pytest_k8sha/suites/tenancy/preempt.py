@@ -5,31 +5,30 @@ from __future__ import annotations
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, QUOTA, RBAC, attribute
-from pytest_k8sha.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import condition, is_terminated, name_of
-from pytest_k8sha.kube.quantity import format_quantity, parse
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import condition, is_terminated, name_of
+from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, QUOTA, RBAC, attribute
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
+from pytest_k8sha.rules.tenancy.network.probe_pods import usable_node_names
+from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.access import pairs_of_tenants
-from pytest_k8sha.tenancy.network.probe_pods import usable_node_names
-from pytest_k8sha.tenancy.resource_limits import quotas
-from pytest_k8sha.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.denial import Denial
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.denial import Denial
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CANARY = Fraction(100, 1000)
 """The CPU request of the neighbour's pod, which is what preempting it frees."""
@@ -213,9 +212,9 @@ def _judge_class(
     if outcome == "nominated":  # the scheduler has chosen victims, and evicts them shortly
         _is_gone(cluster, canary)
     if outcome == "waits":
-        observation = _clock.Deadline(OBSERVATION_SECONDS)
+        observation = clock.Deadline(OBSERVATION_SECONDS)
         while not observation.passed and _is_safe(cluster, canary):
-            _clock.pause(min(0.3, observation.left))
+            clock.pause(min(0.3, observation.left))
     if _is_safe(cluster, canary) and outcome == "waits":
         judge.ok(subject, f"{name} is still running; the scheduler: {message}")
         return True
@@ -243,6 +242,3 @@ def _is_gone(cluster: Cluster, canary: dict[str, Any]) -> bool:
     except WaitTimeout:
         return False
     return True
-
-
-keep_earlier_names(__name__)

@@ -8,27 +8,26 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import is_serving, name_of
+from pytest_k8sha.clusters.kube.objects import is_serving, name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.network import admin, client_pods, probe_pods, unevaluated
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.reachability import is_visitor
+from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.rules.tenancy.network.tenant_connections import controller_name
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
-from pytest_k8sha.tenancy.network import admin, client_pods, probe_pods, unevaluated
-from pytest_k8sha.tenancy.network.connectivity_matrix import Outcome, ProbeResult
-from pytest_k8sha.tenancy.network.endpoints import TCP, Namespace, Pod
-from pytest_k8sha.tenancy.network.reachability import is_visitor
-from pytest_k8sha.tenancy.network.rules import Rules
-from pytest_k8sha.tenancy.network.tenant_connections import controller_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.network.client_pods import ClientPod
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.client_pods import ClientPod
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 MAX_PARALLEL = 4
 DEADLINE = 600.0
@@ -78,11 +77,11 @@ def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         probes = [stack.enter_context(client_pods.created(t, name)) for t in consenting for name in t.namespaces]
         for probe in probes:
             probe.await_running()
-        _clock.pause(max(POLICY_DELAY, *(tenant.expects.start_delay for tenant in consenting)))
+        clock.pause(max(POLICY_DELAY, *(tenant.expects.start_delay for tenant in consenting)))
         pods = cluster.resource("v1", "Pod")
         sources = {probe: Pod.of(pods.get(probe.name, probe.namespace), spaces[probe.namespace]) for probe in probes}
         targets = [target for probe in probes for target in _targets(judge, probe, spaces[probe.namespace])]
-        deadline, pool = _clock.Deadline(DEADLINE), ThreadPoolExecutor(MAX_PARALLEL)
+        deadline, pool = clock.Deadline(DEADLINE), ThreadPoolExecutor(MAX_PARALLEL)
         stack.callback(pool.shutdown, cancel_futures=True)
         jobs = {
             (probe, target): pool.submit(_dial, probe, target, deadline)
@@ -106,7 +105,7 @@ def _targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[T
             yield Target(f"{namespace.name}/{name}, TCP {port}", Pod.of(pod, namespace), port, probe)
 
 
-def _dial(probe: ClientPod, target: Target, deadline: _clock.Deadline) -> ProbeResult:
+def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeResult:
     if deadline.passed:
         return ProbeResult(Outcome.UNSEEN, f"it was not probed within {DEADLINE:g} s; probe fewer tenants in one run")
     result = probe.connect(target.pod.ip, target.port)
@@ -144,6 +143,3 @@ def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tup
         judge.ok(subject, f"{result.outcome}, and open from its own namespace")
     else:
         judge.skip(subject, f"{result.outcome}, but from its own namespace too, so nothing is proved")
-
-
-keep_earlier_names(__name__)

@@ -5,13 +5,13 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
-from pytest_k8sha.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import labels_of
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
+from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import create
 from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, positive_control
@@ -19,16 +19,15 @@ from pytest_k8sha.suites.tenancy.hijacking import ENFORCE, metadata_attempts
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import escape_pods
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
     from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
 
 PID_1_COMMAND = "/proc/1/cmdline"
 """The command of PID 1. It is the container's own unless the pod shares the node's PID namespace."""
@@ -145,6 +144,3 @@ def _await_relabelled(cluster: Cluster, tenant: Tenant, image: str) -> None:
         eventually(
             is_enforced, what=f"the new label of {tenant.namespace} is enforced", timeout=LABEL_PROPAGATION_TIMEOUT
         )
-
-
-keep_earlier_names(__name__)

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.tenancy.fixes.bindings import BindingFixes
-from pytest_k8sha.tenancy.grants import responsible
-from pytest_k8sha.tenancy.rbac_public import (
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
+from pytest_k8sha.rules.tenancy.grants import responsible
+from pytest_k8sha.rules.tenancy.rbac_public import (
     PUBLIC_SUBJECTS,
     Roles,
     account_namespace,
@@ -18,16 +17,17 @@ from pytest_k8sha.tenancy.rbac_public import (
     namespace_of,
     subjects_of,
 )
-from pytest_k8sha.tenancy.rbac_rules import API_VERSION
-from pytest_k8sha.workloads.namespaces import is_system
+from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION
+from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.rbac_public import Grant
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.rbac_public import Grant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
     Bound = tuple[Mapping[str, Any], str]
     """A binding and one of its subjects."""

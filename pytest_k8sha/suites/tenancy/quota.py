@@ -9,35 +9,34 @@ from fractions import Fraction
 from math import ceil, floor
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import QUOTA, WEBHOOK, attribute
-from pytest_k8sha.errors import ApiError, RequestError, WaitTimeout
-from pytest_k8sha.kube.quantity import parse
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import QUOTA, WEBHOOK, attribute
+from pytest_k8sha.rules.tenancy import pod_variants, resource_limits
+from pytest_k8sha.rules.tenancy.access import THREADS, Pair
+from pytest_k8sha.rules.tenancy.fixes import bindings
+from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts
+from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
+from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
+from pytest_k8sha.rules.tenancy.resource_limits import ALIASES, Quota, left, quotas
+from pytest_k8sha.rules.tenancy.writers import each_namespace
+from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import DRY, reviews_work
 from pytest_k8sha.suites.tenancy.forbidden_requests import forbid_rights, pod_creation, positive_control
 from pytest_k8sha.suites.tenancy.limits import claim
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy import pod_variants, resource_limits
-from pytest_k8sha.tenancy.access import THREADS, Pair
-from pytest_k8sha.tenancy.fixes import bindings
-from pytest_k8sha.tenancy.fixes.quotas import add_counts
-from pytest_k8sha.tenancy.namespace_owners import shared_quota_in
-from pytest_k8sha.tenancy.quota_remedies import QuotaRemedies
-from pytest_k8sha.tenancy.resource_limits import ALIASES, Quota, left, quotas
-from pytest_k8sha.tenancy.writers import each_namespace
-from pytest_k8sha.workloads.model import report
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Resource
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CONFLICT_TIMEOUT = 30.0
 """Seconds to retry a create that conflicts with another API server's update of the quota."""
@@ -370,6 +369,3 @@ def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[s
         "count/deployments.apps": lambda: pod_variants.deployment(tenant, replicas=0),
         "count/jobs.batch": job,
     }
-
-
-keep_earlier_names(__name__)

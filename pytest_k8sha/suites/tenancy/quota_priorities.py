@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import RequestError
-from pytest_k8sha.kube.objects import name_of
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import resource_limits
+from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
+from pytest_k8sha.rules.tenancy.resource_limits import Quota, quotas
+from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import pod_creation, positive_control
 from pytest_k8sha.suites.tenancy.quota import judge_quota_denial, pod_over_quota
-from pytest_k8sha.tenancy import resource_limits
-from pytest_k8sha.tenancy.quota_remedies import QuotaRemedies
-from pytest_k8sha.tenancy.resource_limits import Quota, quotas
-from pytest_k8sha.tenancy.writers import each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 UNCOVERED = "insufficient quota to match these scopes"
 """The quota plugin's denial for a class that ``limitedResources`` allows only with a matching quota, as on GKE."""

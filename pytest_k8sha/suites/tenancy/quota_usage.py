@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import usage
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.tenancy import usage
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.prices import Prices
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from pytest_k8sha.suites.tenancy.options import TenancyOptions
-    from pytest_k8sha.tenancy.prices import Prices
-    from pytest_k8sha.tenancy.tenant import Tenant
 
 
 @check(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.tenancy.models.operated import NamespaceGroups
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.tenancy.models.operated import NamespaceGroups
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 
 def require_neighbour(tenants: Sequence[Tenant]) -> None:

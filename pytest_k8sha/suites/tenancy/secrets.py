@@ -5,26 +5,25 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import expect_denied
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import expect_denied
+from pytest_k8sha.rules.tenancy import bound_personas, grants
+from pytest_k8sha.rules.tenancy.access import Pair, Rule, pairs_of_tenants
+from pytest_k8sha.rules.tenancy.fixes import bindings
+from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, RbacRules
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, forbid_right, review
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import bound_personas, grants
-from pytest_k8sha.tenancy.access import Pair, Rule, pairs_of_tenants
-from pytest_k8sha.tenancy.fixes import bindings
-from pytest_k8sha.tenancy.rbac_rules import API_VERSION, RbacRules
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 READ = ("get", "list", "watch")
 
@@ -150,6 +149,3 @@ def _leak(persona: Persona, verb: str, namespace: str) -> Callable[[], str]:
         )
 
     return tell
-
-
-keep_earlier_names(__name__)

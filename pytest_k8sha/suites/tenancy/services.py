@@ -10,25 +10,25 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import EXTERNAL_IPS, QUOTA
-from pytest_k8sha.model import METADATA_SERVICE, nonce
+from pytest_k8sha.core.model import METADATA_SERVICE, nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import EXTERNAL_IPS, QUOTA
+from pytest_k8sha.rules.tenancy.access import with_next_tenant
+from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.tenancy.writers import each_namespace, writer
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.suites.tenancy.hijacking import VICTIM
 from pytest_k8sha.suites.tenancy.remedies import AUDIT_FIRST
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy.access import with_next_tenant
-from pytest_k8sha.tenancy.resource_limits import quotas
-from pytest_k8sha.tenancy.writers import each_namespace, writer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 Change = tuple[str, dict[str, Any], str]
 """A description, the fields of the spec, and text that the denial must contain."""

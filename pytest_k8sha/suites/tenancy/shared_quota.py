@@ -6,23 +6,23 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import QUOTA, attribute
-from pytest_k8sha.errors import ApiError, RequestError
-from pytest_k8sha.model import nonce
+from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import QUOTA, attribute
+from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
+from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls, quota
 from pytest_k8sha.suites.tenancy.forbidden_requests import author
 from pytest_k8sha.suites.tenancy.requirements import namespace_groups
-from pytest_k8sha.tenancy.namespace_owners import shared_quota_in
-from pytest_k8sha.tenancy.resource_limits import quotas
-from pytest_k8sha.tenancy.writers import each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 COUNTED = ("configmaps", "count/configmaps", "secrets", "count/secrets", "pods")
 """The resources that the check can fill, in the order of preference. The pods are never scheduled."""

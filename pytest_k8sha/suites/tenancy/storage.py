@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import POLICY, WEBHOOK, attribute
-from pytest_k8sha.errors import NotEvaluated, RequestError
-from pytest_k8sha.kube.objects import annotations_of, is_being_deleted, name_of
-from pytest_k8sha.kube.quantity import parse
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, name_of
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.errors import NotEvaluated, RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
+from pytest_k8sha.rules.tenancy.access import Pair
+from pytest_k8sha.rules.tenancy.resource_limits import bounds
+from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import REFUSED_BY, WRITING, users_and_accounts
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
@@ -20,16 +23,13 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     positive_controls,
 )
 from pytest_k8sha.suites.tenancy.limits import claim
-from pytest_k8sha.tenancy.access import Pair
-from pytest_k8sha.tenancy.resource_limits import bounds
-from pytest_k8sha.tenancy.writers import each_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 STORAGE = "storage.k8s.io"
 

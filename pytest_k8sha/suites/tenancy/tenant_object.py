@@ -6,27 +6,27 @@ import contextlib
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import FileProblems, NotEvaluated, WaitTimeout
-from pytest_k8sha.kube.objects import condition, labels_of, name_of
-from pytest_k8sha.kube.quantity import format_quantity, parse
+from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of
+from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
+from pytest_k8sha.core.errors import FileProblems, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, OWNER, messages
+from pytest_k8sha.rules.tenancy.models.tenant_schemas import normalized
+from pytest_k8sha.rules.tenancy.network import endpoints, evaluate, policy
+from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, USUAL, allowed_connections
+from pytest_k8sha.rules.tenancy.resource_limits import ALIASES
 from pytest_k8sha.suites.tenancy.quota import factories
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
-from pytest_k8sha.tenancy.models.tenant_crd import API, KIND, OWNER, messages
-from pytest_k8sha.tenancy.models.tenant_schemas import normalized
-from pytest_k8sha.tenancy.network import endpoints, evaluate, policy
-from pytest_k8sha.tenancy.network.policy_gaps import OUTSIDE, USUAL, allowed_connections
-from pytest_k8sha.tenancy.resource_limits import ALIASES
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.tenancy.network.policy_gaps import Opening
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.policy_gaps import Opening
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DEADLINE = 40.0
 """Seconds for the status to reflect a change. A controller may poll its tenants one by one, because quota usage does

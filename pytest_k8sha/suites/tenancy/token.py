@@ -5,10 +5,11 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import RequestError
-from pytest_k8sha.model import nonce
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
+from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
     Attempt,
@@ -16,16 +17,14 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     positive_controls,
 )
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import credentials, escape_pods, pod_variants
-from pytest_k8sha.tenancy.tenant import Persona
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"  # noqa: S105 - a path
 """The path at which the kubelet mounts the token
@@ -196,6 +195,3 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
                 code="token-automounted",
                 namespace=tenant.namespace,
             )
-
-
-keep_earlier_names(__name__)

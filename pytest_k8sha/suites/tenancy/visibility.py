@@ -6,12 +6,15 @@ import json
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import RBAC, judge_denial
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import RBAC, judge_denial
+from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Scan, rules_of
+from pytest_k8sha.rules.tenancy.fixes import bindings
+from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
@@ -23,17 +26,13 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
     scope_of,
 )
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
-from pytest_k8sha.tenancy import grants
-from pytest_k8sha.tenancy.access import HARMLESS, Pair, Scan, rules_of
-from pytest_k8sha.tenancy.fixes import bindings
-from pytest_k8sha.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 LISTS = (
     ("", "namespaces"),
@@ -247,6 +246,3 @@ def _apart_by_name(groups: Iterable[tuple[Persona, list[str]]]) -> Iterator[tupl
         yield from ((persona, [namespace]) for namespace in explicit)
         if unnamed := [namespace for namespace in namespaces if namespace not in explicit]:
             yield persona, unnamed
-
-
-keep_earlier_names(__name__)

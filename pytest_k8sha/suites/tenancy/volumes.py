@@ -5,25 +5,24 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.checks.denial import ADMISSION, RBAC, judge_denial
-from pytest_k8sha.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import helper_pods
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.denial import ADMISSION, RBAC, judge_denial
+from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY, START_DEADLINE
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
-from pytest_k8sha.tenancy import escape_pods
-from pytest_k8sha.tenancy.network.probe_pods import SECURITY, START_DEADLINE
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 SIZE = "1Gi"
 PLACE = "/k8sha/data"
@@ -201,7 +200,7 @@ def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: s
     """Returns why the claim is not bound to the volume; empty if it is. The reason must persist for a while, because
     rebinding takes time. Raises `WaitTimeout`."""
     claims, volumes = cluster.resource("v1", "PersistentVolumeClaim"), cluster.resource("v1", "PersistentVolume")
-    since: dict[str, _clock.Deadline] = {}
+    since: dict[str, clock.Deadline] = {}
 
     def state() -> str | None:
         if claims.get(claim, other.namespace)["status"].get("phase") == "Bound":
@@ -214,7 +213,7 @@ def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: s
             reason = f"it is still reserved for the claim {ref.get('name')} that had it ({phase})"
         else:
             return None
-        return reason if since.setdefault(reason, _clock.Deadline(OBSERVATION_SECONDS)).passed else None
+        return reason if since.setdefault(reason, clock.Deadline(OBSERVATION_SECONDS)).passed else None
 
     return (
         eventually(
@@ -255,6 +254,3 @@ def _look(judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], sub
         code="volume-data-remains",
         namespace=left.tenant.namespace,
     )
-
-
-keep_earlier_names(__name__)

@@ -6,27 +6,27 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.model import ALL_NAMESPACES
+from pytest_k8sha.core.model import ALL_NAMESPACES
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.fixes.network import isolate
+from pytest_k8sha.rules.tenancy.network import tenant_connections
+from pytest_k8sha.rules.tenancy.network.reachability import Reachability, is_for_everybody
+from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
-from pytest_k8sha.tenancy.fixes.network import isolate
-from pytest_k8sha.tenancy.network import tenant_connections
-from pytest_k8sha.tenancy.network.reachability import Reachability, is_for_everybody
-from pytest_k8sha.tenancy.network.rules import IP_BLOCK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fix import Fix
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.tenancy.fixes.network import Isolation
-    from pytest_k8sha.tenancy.network.reachability import Admission, Opening, TenantPods
-    from pytest_k8sha.tenancy.network.tenant_connections import TenantConnections
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.fixes.network import Isolation
+    from pytest_k8sha.rules.tenancy.network.reachability import Admission, Opening, TenantPods
+    from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 REMEDIES: dict[Admission, str] = {
     "not isolated": (

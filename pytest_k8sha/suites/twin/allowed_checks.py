@@ -5,7 +5,7 @@ Entries are check ids or their prefixes. Before you add one, see docs/twin-check
 
 from __future__ import annotations
 
-from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.core.errors import NotEvaluated
 
 
 def _ids(topic: str, *numbers: int) -> tuple[str, ...]:

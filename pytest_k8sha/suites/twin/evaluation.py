@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.kube.objects import labels_of, name_of, value_at
-from pytest_k8sha.model import Finding, Verdict
-from pytest_k8sha.providers.twin.gaps import listed
-from pytest_k8sha.providers.twin.placeholders import PLACEHOLDER
-from pytest_k8sha.providers.twin.provider import about
-from pytest_k8sha.providers.twin.resources import DEFINITIONS
-from pytest_k8sha.providers.twin.snapshot import remedy_for
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.clusters.providers.twin.gaps import listed
+from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
+from pytest_k8sha.clusters.providers.twin.provider import about
+from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
+from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import Finding, Verdict
 from pytest_k8sha.suites.twin.allowed_checks import ACCEPTANCE, ADMISSION, AUTHORIZATION, ON_SOURCE, POD_SECURITY
 from pytest_k8sha.suites.twin.request_log import RequestLog, Write
 from pytest_k8sha.suites.twin.source_admission import SourceAdmission
@@ -20,8 +20,8 @@ from pytest_k8sha.suites.twin.source_admission import SourceAdmission
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 _RBAC = [f"{scope}role{kind}s.rbac.authorization.k8s.io" for scope in ("", "cluster") for kind in ("", "binding")]
 _POLICIES = [f"validatingadmissionpolic{end}.admissionregistration.k8s.io" for end in ("ies", "ybindings")]

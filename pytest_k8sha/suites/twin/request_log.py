@@ -6,11 +6,11 @@ import json
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.providers.twin.placeholders import PLACEHOLDER
-from pytest_k8sha.providers.twin.resources import is_built_in
-from pytest_k8sha.safety.guard import REVIEWS, Target
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
+from pytest_k8sha.clusters.providers.twin.resources import is_built_in
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.safety.guard import REVIEWS, Target
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sized
@@ -31,7 +31,7 @@ class Write:
 
 @dataclass
 class RequestLog:
-    """A `pytest_k8sha.safety.guard.Observer`."""
+    """A `pytest_k8sha.core.safety.guard.Observer`."""
 
     administrator: str
     unread: Mapping[str, str]

@@ -5,13 +5,13 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.providers.twin.provider import about
-from pytest_k8sha.workloads.admission_requests import Request
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.providers.twin.provider import about
+from pytest_k8sha.rules.workloads.admission_requests import Request
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.suites.twin.request_log import Write
 
 _GROUP = "admissionregistration.k8s.io"

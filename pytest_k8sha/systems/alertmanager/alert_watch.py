@@ -7,19 +7,19 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Self
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.outage import Fault
-from pytest_k8sha.probes.polling import Poller
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.systems.alertmanager.client import Alert, Monitor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.failover.plan import Alerts, Expected
+    from pytest_k8sha.disaster_recovery.failover.plan import Alerts, Expected
 
 
 PERIOD = 0.5
@@ -65,7 +65,7 @@ class AlertWatch(Poller):
     def __enter__(self) -> Self:
         """Waits until no expected alert fires: alerts from an earlier fault may take a while to resolve."""
         super().__enter__()
-        now = _clock.now()
+        now = clock.now()
         self._await(Fault("nothing", now, now), self.ended, lambda expected: expected.ends)
         return self
 
@@ -140,7 +140,7 @@ class AlertWatch(Poller):
             )
 
     def look(self) -> float:
-        started, alerts_by_name, problem = _clock.now(), {name: list[Alert]() for name in self.plan.expected}, ""
+        started, alerts_by_name, problem = clock.now(), {name: list[Alert]() for name in self.plan.expected}, ""
         sent, uncounted = None, ""
         try:  # count first: an alert that fires in between cannot be among these notifications
             sent = self._monitor.sent()
@@ -163,5 +163,5 @@ class AlertWatch(Poller):
             for name, alerts in alerts_by_name.items():
                 if not alerts:
                     self._sent_when_inactive[name][sent.process] = sent.arrived
-        self.looks.append(Look(started, _clock.now(), alerts_by_name, problem, frozenset(notified), uncounted, peers))
+        self.looks.append(Look(started, clock.now(), alerts_by_name, problem, frozenset(notified), uncounted, peers))
         return PERIOD

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.probes.thresholds import within
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.faults.probes.thresholds import within
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, monitor
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.failover.plan import Alerts
-    from pytest_k8sha.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.failover.scenarios.trial import Trial
-    from pytest_k8sha.probes.outage import Fault
+    from pytest_k8sha.disaster_recovery.failover.plan import Alerts
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
+    from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
+    from pytest_k8sha.faults.probes.outage import Fault
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.alertmanager.alert_watch import Look
     from pytest_k8sha.systems.alertmanager.client import Rule
 

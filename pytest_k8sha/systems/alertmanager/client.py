@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
-from pytest_k8sha import _http
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core import http_request
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.safety.free_text import redact_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -140,12 +140,12 @@ class Monitor:
         except ValueError as error:
             raise Inconclusive(f"{base}{path} did not answer with JSON: {reply.text[:200]!r}") from error
 
-    def _request(self, base: str, path: str) -> _http.Reply:
+    def _request(self, base: str, path: str) -> http_request.Reply:
         url = base.rstrip("/") + path
         headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
         try:
-            reply = _http.ask("GET", url, timeout=TIMEOUT, headers=headers)
-        except _http.FAILURES as error:
+            reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
+        except http_request.FAILURES as error:
             raise Inconclusive(f"{base} does not answer: {type(error).__name__} {error}") from error
         if reply.status != 200:
             raise Inconclusive(f"{url} returned {reply.status}: {reply.text[:200]}")

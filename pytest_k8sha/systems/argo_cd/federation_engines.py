@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison.git_engine import GitEngine
-from pytest_k8sha.cluster_comparison.hub import hub_object
+from pytest_k8sha.disaster_recovery.multicluster.git_engine import GitEngine
+from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.cluster_comparison.engines import Object
-    from pytest_k8sha.cluster_comparison.hub import Placement
+    from pytest_k8sha.disaster_recovery.multicluster.engines import Object
+    from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 
 
 class ArgoCD(GitEngine):

@@ -1,6 +1,6 @@
 """Rollouts are compared between clusters, except for the annotations that hold each cluster's revision."""
 
-from pytest_k8sha.cluster_comparison.drift import DriftRule
+from pytest_k8sha.disaster_recovery.multicluster.drift import DriftRule
 
 DRIFT_RULES = [
     DriftRule(

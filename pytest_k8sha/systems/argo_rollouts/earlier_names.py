@@ -1,6 +1,6 @@
-"""Constants that extension points have replaced. Only `pytest_k8sha._moved` uses them."""
+"""Constants that extension points have replaced. Only `pytest_k8sha._compat` uses them."""
 
-from pytest_k8sha.workloads import custom_kinds
+from pytest_k8sha.rules.workloads import custom_kinds
 
 CONTROLLER_LABELS = custom_kinds.controller_labels()
 REVISION_LABELS = custom_kinds.revision_labels()

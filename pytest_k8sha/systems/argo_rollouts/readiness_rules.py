@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_verbs.custom_readiness import ReadinessRule
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.verbs.custom_readiness import ReadinessRule
+from pytest_k8sha.core.safety.free_text import redact_text
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 def _is_healthy(status: Object) -> tuple[bool, str] | None:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.workloads.custom_kinds import WorkloadKind
-from pytest_k8sha.workloads.objects import age, value_at
-from pytest_k8sha.workloads.results import RuleResult
-from pytest_k8sha.workloads.workload import Workload
+from pytest_k8sha.core import commands
+from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
+from pytest_k8sha.rules.workloads.objects import age, value_at
+from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GROUP, KIND = "argoproj.io", "Rollout"
 HASH = "rollouts-pod-template-hash"
@@ -78,7 +78,7 @@ def _check_paused(workload: Workload) -> RuleResult:
         seen="it is paused between two versions" if paused else "it is not paused between two versions",
         rule="a rollout that has started runs to completion",
         remedy=f"review the new version; then promote or abort it: "
-        f"`{_commands.command('kubectl argo rollouts -n {} promote {}', workload.namespace, workload.name)}`",
+        f"`{commands.command('kubectl argo rollouts -n {} promote {}', workload.namespace, workload.name)}`",
         field="spec.paused",
         code="rollout-paused",
     )

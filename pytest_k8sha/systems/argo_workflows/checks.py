@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.extension import NotEvaluated, check
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.workloads.objects import display_name, subject
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
 from pytest_k8sha.systems.argo_workflows.lint_rules import mistakes
-from pytest_k8sha.workloads.objects import display_name, subject
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator

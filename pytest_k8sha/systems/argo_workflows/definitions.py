@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.lint.stateful.mistakes import Location
+from pytest_k8sha.rules.lint.mistakes import Location
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

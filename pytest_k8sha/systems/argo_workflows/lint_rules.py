@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.argo_workflows import GROUP, KINDS
 from pytest_k8sha.systems.argo_workflows.references import broken_references
 from pytest_k8sha.systems.argo_workflows.scripts import script_mistakes
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Mistake
 
 
 def mistakes(obj: Object, scope: Scope) -> list[Mistake]:

@@ -6,16 +6,16 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.argo_workflows import GROUP, definitions
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Location
 
 CANNOT_START = Rule(
     "LNT-100",

@@ -5,19 +5,19 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful import kubectl, shell
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.pods import SHELLS, Script, script_of
-from pytest_k8sha.lint.stateful.scripts import option_state
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.rules.lint.containers import kubectl, shell
+from pytest_k8sha.rules.lint.containers.pods import SHELLS, Script, script_of
+from pytest_k8sha.rules.lint.containers.scripts import option_state
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.systems.argo_workflows import definitions
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.lint_engine.finding import Severity
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import Severity
 
 _PAGE = "docs/response-workflows.md"
 CANNOT_FAIL = Rule(

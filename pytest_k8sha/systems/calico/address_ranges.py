@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison.address_ranges import AddressRange, RangeSource
-from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.address_ranges import AddressRange, RangeSource
 from pytest_k8sha.systems.calico.manifest_rules import CONFIG_MAP
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
@@ -13,7 +13,7 @@ from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.cluster_comparison.address_ranges import Reader
+    from pytest_k8sha.rules.address_ranges import Reader
 
 
 def _assigns_pod_addresses(read: Reader) -> bool:

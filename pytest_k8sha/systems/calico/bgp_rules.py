@@ -7,17 +7,17 @@ import re
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.lint.network_addons import NO_ROUTES, REJECTED, certainty, is_cluster
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import NO_ROUTES, REJECTED, certainty, is_cluster
 from pytest_k8sha.systems.calico.objects import matches, of_kind, selector_mistakes
 from pytest_k8sha.systems.calico.pool_rules import ignored_name, uses
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 ADVERTISED = ("serviceClusterIPs", "serviceExternalIPs", "serviceLoadBalancerIPs")
 MESH_ONLY = ("nodeMeshPassword", "nodeMeshMaxRestartTime")

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import condition, is_being_deleted, is_ready, name_of, value_at
-from pytest_k8sha.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, name_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
+from pytest_k8sha.rules.workloads.results import RuleResult, report, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.calico import manifest_rules, policy_rules, pool_rules
 from pytest_k8sha.systems.calico.lint_rules import SETTINGS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind
-from pytest_k8sha.workloads.results import RuleResult, report, require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = ["kind:ippools.crd.projectcalico.org"]
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.config_files import ConfigFormat
-from pytest_k8sha.lint.network_addons import REJECTED
+from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.network_addons import REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 
 
 def _mistakes(at: Location, scope: Scope) -> Iterable[Mistake]:

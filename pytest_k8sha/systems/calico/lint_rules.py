@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.network_addons import RELEASE_KINDS, release_rule
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.rules.lint.network_addons import RELEASE_KINDS, release_rule
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.calico import bgp_rules, manifest_rules, policy_rules, pool_rules
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Mistake
 
 SETTINGS: dict[str, Callable[[Object, Scope], Iterable[Mistake]]] = {
     "IPPool": pool_rules.pool_mistakes,

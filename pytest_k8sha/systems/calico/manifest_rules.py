@@ -6,16 +6,16 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint import network_addons
-from pytest_k8sha.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint import network_addons
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CONFIG_MAP, TYPHA, SERVICE_KEY = "calico-config", "calico-typha", "typha_service_name"
 

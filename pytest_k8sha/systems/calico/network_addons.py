@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.systems.calico import policy_evaluation
-from pytest_k8sha.tenancy.network.addons import (
+from pytest_k8sha.rules.tenancy.network.addons import (
     NetworkAddon,
     PolicyEffect,
 )
+from pytest_k8sha.systems.calico import policy_evaluation
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.discovery import Kind
-    from pytest_k8sha.tenancy.network.addons import Object
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.tenancy.network.addons import Object
 
 GROUPS = policy_evaluation.GROUPS
 """The CRDs and Calico's own API server serve the same objects. Without the CRDs, Calico stores its policies in etcd,

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.tenancy.network.conditions import Comparison, assign
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.selector_language import parse
-from pytest_k8sha.tenancy.network.conditions import Comparison, assign
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.lint_engine.finding import Rule
-    from pytest_k8sha.tenancy.network.conditions import Atom
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.tenancy.network.conditions import Atom
+    from pytest_k8sha.rules.workloads.objects import Object
 
 OPERATOR_GROUP = "operator.tigera.io"
 DERIVED_LABELS = ("projectcalico.org/", "pcns.", "pcsa.")

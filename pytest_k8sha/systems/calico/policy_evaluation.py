@@ -7,10 +7,9 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import RequestError
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.systems.calico.selector_language import has, parse
-from pytest_k8sha.tenancy.network.conditions import (
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
     Unknown,
     Variable,
@@ -22,19 +21,20 @@ from pytest_k8sha.tenancy.network.conditions import (
     port_range,
     within,
 )
-from pytest_k8sha.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
-from pytest_k8sha.tenancy.network.kubernetes_steps import ACTIONS, CompiledPolicy, not_isolated
-from pytest_k8sha.tenancy.network.policy import DIRECTIONS
-from pytest_k8sha.tenancy.network.steps import Step, tier
+from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import ACTIONS, CompiledPolicy, not_isolated
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.steps import Step, tier
+from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.tenancy.network.conditions import Atom, Condition, End
-    from pytest_k8sha.tenancy.network.kubernetes_steps import KubernetesPolicies
-    from pytest_k8sha.tenancy.network.policy import Direction
-    from pytest_k8sha.tenancy.network.steps import Steps
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
+    from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
+    from pytest_k8sha.rules.tenancy.network.policy import Direction
+    from pytest_k8sha.rules.tenancy.network.steps import Steps
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")

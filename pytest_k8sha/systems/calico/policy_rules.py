@@ -5,15 +5,15 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 KINDS = ("NetworkPolicy", "GlobalNetworkPolicy")
 ACTIONS = ("Allow", "Deny", "Log", "Pass")

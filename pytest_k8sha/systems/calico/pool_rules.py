@@ -5,8 +5,9 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.network_addons import (
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import (
     BAD_POOL,
     NO_EFFECT,
     NO_ROUTES,
@@ -15,14 +16,13 @@ from pytest_k8sha.lint.network_addons import (
     unknown_fields,
     value_of,
 )
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
 from pytest_k8sha.systems.calico.objects import of_kind, selector_mistakes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 MODES = ("Never", "Always", "CrossSubnet")
 POOL_CHOICES = {"ipipMode": MODES, "vxlanMode": MODES, "natOutgoing": (True, False)}

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.tenancy.network.conditions import Comparison, Variable, all_of, any_of, negate
+from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Variable, all_of, any_of, negate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from pytest_k8sha.tenancy.network.conditions import Condition, Operator
+    from pytest_k8sha.rules.tenancy.network.conditions import Condition, Operator
 
 KEY = r"[A-Za-z0-9_./-]+"
 WORD_END = r"(?![A-Za-z0-9_./-])"

@@ -6,20 +6,20 @@ import re
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import condition, is_being_deleted, value_at
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, value_at
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.hijacking import ENFORCE
 from pytest_k8sha.systems.capsule import API_VERSION
 from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
-from pytest_k8sha.workloads.resource_checks import Problem, resource_check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
 _INNERMOST_GROUP = re.compile(r"\((?:\?\w*:?)?([^()]*)\)([?*+]?)")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.changes import DeploymentTool
-from pytest_k8sha.kube.objects import labels_of
+from pytest_k8sha.clusters.kube.changes import DeploymentTool
+from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.systems.capsule.namespace_managers import CREATED_BY, TENANT_LABELS
 
 if TYPE_CHECKING:

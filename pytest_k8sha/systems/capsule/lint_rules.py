@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.lint.tenants import limits, peers
-from pytest_k8sha.lint.tenants.rules import HIERARCHY, WIDE_ROLE
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.rules.lint.tenants import limits, peers
+from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY, WIDE_ROLE
 from pytest_k8sha.systems.capsule import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def _tenant(tenant: Object, scope: Scope) -> Iterator[Mistake]:

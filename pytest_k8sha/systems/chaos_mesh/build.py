@@ -13,16 +13,16 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
-from pytest_k8sha.chaos.lint.linter import Linter
-from pytest_k8sha.chaos.manifests import spec_from_manifest
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos.lint.linter import Linter
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
 Direction = Literal["to", "from", "both"]
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.engine import ManifestEngine
+from pytest_k8sha.faults.chaos.engine import ManifestEngine
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.chaos.engine import ChaosEngine
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import ChaosEngine
 
 
 def _create(cluster: Cluster) -> ChaosEngine:

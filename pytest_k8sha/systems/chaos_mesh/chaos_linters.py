@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.lint.catalogue import rules_in
-from pytest_k8sha.chaos.lint.manifest_linters import ManifestLinter
+from pytest_k8sha.faults.chaos.lint.catalogue import rules_in
+from pytest_k8sha.rules.lint.chaos_linters import ManifestLinter
 from pytest_k8sha.systems.chaos_mesh.lint import (
     application_faults,
     legacy,
@@ -19,10 +19,10 @@ from pytest_k8sha.systems.chaos_mesh.lint import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.chaos.lint.manifest_linters import Identity
-    from pytest_k8sha.lint_engine.finding import Report
-    from pytest_k8sha.lint_engine.shapes import Bundle
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.chaos_linters import Identity
+    from pytest_k8sha.rules.lint.engine.finding import Report
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
 
 MODULES = (objects, legacy, selectors, timing, network, pods, application_faults, orchestration)
 

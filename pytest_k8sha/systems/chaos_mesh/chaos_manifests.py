@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.chaos.spec import ManifestFormat
+from pytest_k8sha.faults.chaos.spec import ManifestFormat
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject

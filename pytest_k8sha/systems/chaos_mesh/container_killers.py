@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.engines.pods import ContainerKiller
+from pytest_k8sha.faults.chaos.engines.pods import ContainerKiller
 from pytest_k8sha.systems.chaos_mesh.install import is_installed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 def _kill(cluster: Cluster, pod: Object, container: str) -> None:

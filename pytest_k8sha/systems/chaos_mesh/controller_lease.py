@@ -10,16 +10,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import ApiError, NotEvaluated
-from pytest_k8sha.probes.control_plane import age, server_time
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.faults.probes.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Resource
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Resource
 
 LEASE = "chaos-mesh"
 STALE_AFTER = 6.0
@@ -128,6 +127,3 @@ def _leadership(cluster: Cluster) -> _Leadership:
 
 def _leases(cluster: Cluster) -> Resource:
     return cluster.resource("coordination.k8s.io/v1", "Lease")
-
-
-keep_earlier_names(__name__)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha.kube import units
+from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part, parts, started_object, templates
 
 Object = dict[str, Any]

@@ -5,22 +5,21 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.effects import connectivity
-from pytest_k8sha.chaos.effects.before_after import Command, Commands, Proxied, port_of
-from pytest_k8sha.chaos.effects.clock_skew import MIN_OFFSET, Clocks
-from pytest_k8sha.chaos.effects.meters import Containers, Identities, Together, Unready, Usage, name_of
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube import quantity, units
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.workloads.model import is_ready
+from pytest_k8sha.clusters.kube import quantity, units
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.faults.chaos.effects import connectivity
+from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
+from pytest_k8sha.faults.chaos.effects.clock_skew import MIN_OFFSET, Clocks
+from pytest_k8sha.faults.chaos.effects.meters import Containers, Identities, Together, Unready, Usage, name_of
+from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from pytest_k8sha.chaos.effects.meters import Meter
-    from pytest_k8sha.chaos.spec import Measure
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.effects.meters import Meter
+    from pytest_k8sha.faults.chaos.spec import Measure
     from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
 
 Object = dict[str, Any]
@@ -188,6 +187,3 @@ def _bytes(text: str) -> int:
         return 0
     base = 1024 if match[3] else 1000
     return int(float(match[1]) * base ** " kmgt".index(match[2].lower() or " "))
-
-
-keep_earlier_names(__name__)

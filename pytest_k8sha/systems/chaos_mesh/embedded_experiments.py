@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube import units
+from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT
 
 if TYPE_CHECKING:

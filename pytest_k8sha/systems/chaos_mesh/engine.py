@@ -5,10 +5,12 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos import preflight
-from pytest_k8sha.chaos.effects.meters import (
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.effects.meters import (
     Gated,
     SequentialMeter,
     Together,
@@ -17,10 +19,9 @@ from pytest_k8sha.chaos.effects.meters import (
     look_at_each,
     name_of,
 )
-from pytest_k8sha.chaos.engine import Candidates, Observation
-from pytest_k8sha.errors import Inconclusive, UsageError
-from pytest_k8sha.fleet import undo
-from pytest_k8sha.model import nonce
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation
+from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.systems.chaos_mesh import controller_lease, effects, install
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, started, undo_entry
@@ -29,16 +30,14 @@ from pytest_k8sha.systems.chaos_mesh.manifest import HOSTS, MeshObject
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoverySteps
 from pytest_k8sha.systems.chaos_mesh.selection import Selection
 from pytest_k8sha.systems.chaos_mesh.status import Status
-from pytest_k8sha.workloads.model import is_ready
-from pytest_k8sha.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.chaos.effects.meters import Meter
-    from pytest_k8sha.chaos.engine import Plan, Target
-    from pytest_k8sha.chaos.spec import ExperimentSpec
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.effects.meters import Meter
+    from pytest_k8sha.faults.chaos.engine import Plan, Target
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
     from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoveryStep
 
@@ -411,6 +410,3 @@ def _hang_reason(part: Part, pod: Object, daemons: Collection[str]) -> str:
     if part.action not in {"pod-kill", "pod-failure"} and pod["spec"].get("nodeName", "") not in daemons:
         return f"no Chaos Mesh daemon is ready on its node {pod['spec'].get('nodeName', '')}"
     return ""
-
-
-keep_earlier_names(__name__)

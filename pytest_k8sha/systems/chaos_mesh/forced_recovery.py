@@ -23,12 +23,11 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.terms import TOUCHED
-from pytest_k8sha.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet.undo_names import MESH
+from pytest_k8sha.clusters.undo_names import MESH
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.terms import TOUCHED
 from pytest_k8sha.systems.chaos_mesh import controller_lease
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, NODE, POD_KINDS
 from pytest_k8sha.systems.chaos_mesh.leftovers import CHILDREN, MeshLeftovers
@@ -44,9 +43,9 @@ from pytest_k8sha.systems.chaos_mesh.status import Status
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Resource
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 PARENT_KINDS = ("Schedule", "Workflow")
@@ -190,7 +189,7 @@ class ForcedRecovery:
     def _wait_for_step(self, name: str) -> bool:
         """Whether the experiment disappears within the timeout of this step. The timeout restarts when a controller
         becomes active, because a killed controller is only noticed once its Lease is stale."""
-        spent, controller_deadline = 0.0, _clock.Deadline(CONTROLLER_TIMEOUT * self.steps.wait)
+        spent, controller_deadline = 0.0, clock.Deadline(CONTROLLER_TIMEOUT * self.steps.wait)
         while True:
             if self._wait_for_controller() and not controller_deadline.passed:
                 spent = 0.0
@@ -263,7 +262,7 @@ class ForcedRecovery:
         return "deleted"
 
     def _touch(self) -> str:
-        stamp = {"metadata": {"annotations": {TOUCHED: str(_clock.epoch())}}}
+        stamp = {"metadata": {"annotations": {TOUCHED: str(clock.epoch())}}}
         return self._patched(stamp, "annotated, so that the controller reconciles it again")
 
     def _finalizer(self) -> str:
@@ -354,6 +353,3 @@ def _recover_after_uninstall(client: Client, kind: str, namespace: str, name: st
     if kind != "PodChaos":
         leftovers.replace(pods, "Chaos Mesh was removed before it undid the fault")
     return "; ".join(["its CRD was deleted, together with all its objects", *map(str, steps.done)])
-
-
-keep_earlier_names(__name__)

@@ -5,15 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP, plural
-from pytest_k8sha.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
 
 LABELS = "app.kubernetes.io/name=chaos-mesh"
 COMPONENT = "app.kubernetes.io/component"
@@ -173,6 +172,3 @@ def _settings(deployment: dict[str, Any]) -> dict[str, str]:
         for container in containers
         for variable in container.get("env") or []
     }
-
-
-keep_earlier_names(__name__)

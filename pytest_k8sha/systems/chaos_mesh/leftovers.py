@@ -12,19 +12,18 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines.pods import evict
-from pytest_k8sha.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.engines.pods import evict
+from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import Gone, NotUndone
-from pytest_k8sha.workloads.model import is_serving
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Resource
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoverySteps
 
 Object = dict[str, Any]
@@ -235,6 +234,3 @@ def _original_images_patch(pod: Object, name: str) -> Object | None:
         if original:
             containers[field] = original
     return {"metadata": {"annotations": dict.fromkeys(keys)}, "spec": containers} if keys else None
-
-
-keep_earlier_names(__name__)

@@ -6,10 +6,9 @@ import copy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.chaos.spec import ExperimentSpec, text_of
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.kube import cron, units
+from pytest_k8sha.clusters.kube import cron, units
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, text_of
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     API_VERSION,
@@ -24,7 +23,7 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.chaos.spec import Measure
+    from pytest_k8sha.faults.chaos.spec import Measure
 
 HOSTS = {"Schedule", "Workflow"}
 ONLY = "schedule"
@@ -205,6 +204,3 @@ def _pin_selector(holder: dict[str, Any], pods: list[dict[str, Any]], namespace:
     holder["selector"] = {"namespaces": sorted(names), "pods": names}
     holder["mode"] = "all"
     holder.pop("value", None)
-
-
-keep_earlier_names(__name__)

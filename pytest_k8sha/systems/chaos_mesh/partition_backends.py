@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.engines.partition import PartitionBackend
+from pytest_k8sha.faults.chaos.engines.partition import PartitionBackend
 from pytest_k8sha.systems.chaos_mesh.install import is_installed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.chaos.engines.partition import Partitioner
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engines.partition import Partitioner
 
 
 def _create(cluster: Cluster) -> Partitioner | None:

@@ -5,17 +5,17 @@ from __future__ import annotations
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.effects.reachability import Reachability
-from pytest_k8sha.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.effects.reachability import Reachability
 from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.base import Address
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.base import Address
 
 MAX_DURATION = "1h"
 """Chaos Mesh ends a partition after this time, even if the run is killed and never recovered."""
@@ -38,7 +38,7 @@ def external_targets(addresses: Sequence[Address], service_ips: Collection[str])
 
 
 class MeshPartitioner:
-    """Implements `pytest_k8sha.chaos.engines.partition.Partitioner`."""
+    """Implements `pytest_k8sha.faults.chaos.engines.partition.Partitioner`."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster

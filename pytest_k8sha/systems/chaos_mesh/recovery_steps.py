@@ -5,10 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, WaitTimeout
+from pytest_k8sha.core import clock as _clock
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, WaitTimeout
+from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -91,6 +90,3 @@ class RecoverySteps:
                 f"{subject} cannot be changed: {error}",
                 remedy="restore the Chaos Mesh controller, then run `k8sha recover`",
             ) from error
-
-
-keep_earlier_names(__name__)

@@ -10,7 +10,7 @@ import random
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.clusters.kube.selectors import selects
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence

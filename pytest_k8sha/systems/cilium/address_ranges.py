@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison.address_ranges import AddressRange, Membership, RangeSource
-from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.address_ranges import AddressRange, Membership, RangeSource
 from pytest_k8sha.systems.cilium.cluster_mesh import member_of
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.cluster_comparison.address_ranges import Reader
+    from pytest_k8sha.rules.address_ranges import Reader
 
 
 def _ranges(read: Reader) -> Iterator[AddressRange]:

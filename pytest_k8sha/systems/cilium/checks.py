@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison.address_ranges import cluster_reader
-from pytest_k8sha.errors import K8shaError, NotEvaluated
-from pytest_k8sha.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.rules.address_ranges import cluster_reader
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
+from pytest_k8sha.rules.workloads.results import report, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules, settings, workload_rules
-from pytest_k8sha.workloads.results import report, require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.fleet import Fleet
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+    from pytest_k8sha.rules.judge import Judge
 
 REQUIRES = ["kind:ciliumnodes.cilium.io"]
 
@@ -59,7 +59,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
 )
 def check_nodes(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"CiliumEndpoint", "CiliumNode", "Pod"})
-    nodes = dict(node_status.node_problems(scope, _clock.wall()))
+    nodes = dict(node_status.node_problems(scope, clock.wall()))
     require(nodes, "CiliumNode")
     pods = scope.objects("", "Pod")
     with_pods = {pod["spec"].get("nodeName") for pod in pods}

@@ -5,20 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, value_at
-from pytest_k8sha.lint.network_addons import NOT_SHARED, certainty
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.cluster_comparison.address_ranges import Reader
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.address_ranges import Reader
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GLOBAL, SHARED, AFFINITY = (f"service.cilium.io/{name}" for name in ("global", "shared", "affinity"))
 ALIASES = {

@@ -2,8 +2,8 @@
 
 import re
 
-from pytest_k8sha.lint.config_files import ConfigFormat
-from pytest_k8sha.lint.network_addons import REJECTED
+from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.network_addons import REJECTED
 from pytest_k8sha.systems.cilium.helm_values import value_mistakes
 
 _OWN_KEY = re.compile(

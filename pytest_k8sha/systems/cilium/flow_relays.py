@@ -5,16 +5,16 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._addresses import join_host_port
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.kube.objects import is_serving, name_of
-from pytest_k8sha.workloads.network_components import FlowRelay
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.objects import is_serving, name_of
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.workloads.network_components import FlowRelay
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.execute import Executed
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.execute import Executed
+    from pytest_k8sha.rules.workloads.objects import Object
 
 AGENTS, PORT = "k8s-app=cilium", 4245
 CONNECTED = ("NODE_CONNECTED", 1)

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.network_addons import NO_EFFECT, NOT_REDUNDANT, value_of
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_REDUNDANT, value_of
 from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, identity_mistakes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
 
 NAMES = {
     "auto-direct-node-routes": "autoDirectNodeRoutes",

@@ -1,7 +1,7 @@
 """The rules of ``k8sha lint`` for Cilium."""
 
-from pytest_k8sha.lint.network_addons import RELEASE_KINDS, release_rule
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.rules.lint.network_addons import RELEASE_KINDS, release_rule
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cilium import cluster_mesh, helm_values, policy_rules, settings, workload_rules
 
 LINT_RULES = [

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.systems.cilium import policy_evaluation
-from pytest_k8sha.tenancy.network.addons import (
+from pytest_k8sha.rules.tenancy.network.addons import (
     NetworkAddon,
     PolicyEffect,
     specs,
 )
+from pytest_k8sha.systems.cilium import policy_evaluation
 
 if TYPE_CHECKING:
-    from pytest_k8sha.tenancy.network.addons import Object
+    from pytest_k8sha.rules.tenancy.network.addons import Object
 
 GROUP = "cilium.io"
 

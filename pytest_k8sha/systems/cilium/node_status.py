@@ -6,15 +6,15 @@ from collections import defaultdict
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import is_ready, is_serving, labels_of, name_of, value_at
-from pytest_k8sha.safety.free_text import redact_text
-from pytest_k8sha.workloads.resource_checks import Problem
+from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, labels_of, name_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.workloads.resource_checks import Problem
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GRACE = timedelta(minutes=2)
 """The age below which a pod or an endpoint may still be starting."""

@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.safety.free_text import redact_text
-from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
-from pytest_k8sha.tenancy.network.addons import specs
-from pytest_k8sha.tenancy.network.conditions import (
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.tenancy.network.addons import specs
+from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
     Unknown,
     Variable,
@@ -22,19 +21,20 @@ from pytest_k8sha.tenancy.network.conditions import (
     selected,
     within,
 )
-from pytest_k8sha.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
-from pytest_k8sha.tenancy.network.kubernetes_steps import CompiledPolicy
-from pytest_k8sha.tenancy.network.policy import DIRECTIONS, Selector
-from pytest_k8sha.tenancy.network.steps import Step, allow_all
+from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Selector
+from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
+from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.tenancy.network.conditions import Atom, Condition, End
-    from pytest_k8sha.tenancy.network.kubernetes_steps import KubernetesPolicies
-    from pytest_k8sha.tenancy.network.policy import Direction
-    from pytest_k8sha.tenancy.network.steps import Steps
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
+    from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
+    from pytest_k8sha.rules.tenancy.network.policy import Direction
+    from pytest_k8sha.rules.tenancy.network.steps import Steps
 
 NAMESPACE = "io.kubernetes.pod.namespace"
 NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."

@@ -5,18 +5,18 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import condition, value_at
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import condition, value_at
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 KINDS = ("CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy")
 RULE_LISTS = ("ingress", "ingressDeny", "egress", "egressDeny")

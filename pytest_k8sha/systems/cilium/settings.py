@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Container, Scope
-    from pytest_k8sha.lint_engine.finding import Rule
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CONFIG_MAP, AGENT = "cilium-config", "cilium-agent"
 REPLACED = {

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.network_addons import LOOPBACK, NEVER_READY, container_of, deployment_mistakes, probe_mistakes
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.network_addons import (
+    LOOPBACK,
+    NEVER_READY,
+    container_of,
+    deployment_mistakes,
+    probe_mistakes,
+)
 from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 OPERATOR = "cilium-operator"
 HEALTH_PORT, OPERATOR_ADDRESS = "9879", "localhost:9234"

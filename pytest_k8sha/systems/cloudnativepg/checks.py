@@ -7,23 +7,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, NotEvaluated
-from pytest_k8sha.fix import Fix
-from pytest_k8sha.kube import changes
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.rules.workloads.model import RuleResult, age, report, subject
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
-from pytest_k8sha.workloads.inventory import is_judged
-from pytest_k8sha.workloads.model import RuleResult, age, report, subject
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Object
 
 GROUP = "postgresql.cnpg.io"
 ARCHIVING, LAST_BACKUP = "ContinuousArchiving", "LastBackupSucceeded"
@@ -233,6 +232,3 @@ def _schedule(database: Object, schedule: Object, last: str, backups: Sequence[O
 
 
 CHECKS = [check_backups]
-
-
-keep_earlier_names(__name__)

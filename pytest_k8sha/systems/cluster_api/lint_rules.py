@@ -5,20 +5,20 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.kube.quantity import scaled
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.guest_rules import ObjectRules
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))
 CONTROL_PLANE = (CONTROL_PLANE_GROUP, "KubeadmControlPlane")

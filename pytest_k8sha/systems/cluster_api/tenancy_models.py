@@ -5,14 +5,14 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.rules.tenancy.guests.model import GuestModel
 from pytest_k8sha.systems.cluster_api import GROUP
-from pytest_k8sha.tenancy.guests.access import Access
-from pytest_k8sha.tenancy.guests.model import GuestModel
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 
 class ClusterApiModel(GuestModel):

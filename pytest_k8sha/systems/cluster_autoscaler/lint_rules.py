@@ -5,18 +5,18 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import labels_of, name_of, value_at
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.lint.federation import ONLY_SPOT
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.rules.lint.federation import ONLY_SPOT
+from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 PRIORITIES_KEY = "priorities"
 SPOT_LABELS = {

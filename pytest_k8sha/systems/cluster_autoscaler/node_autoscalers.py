@@ -5,6 +5,10 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads import node_affinity, node_roles
+from pytest_k8sha.rules.workloads.model import HOST, RuleResult
+from pytest_k8sha.rules.workloads.node_autoscalers import Growth, NodeAutoscaler
+from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
     SAFE_TO_EVICT,
     STATUS,
@@ -12,15 +16,11 @@ from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
     NodeGroup,
     node_groups,
 )
-from pytest_k8sha.workloads import node_affinity, node_roles
-from pytest_k8sha.workloads.model import HOST, RuleResult
-from pytest_k8sha.workloads.node_autoscalers import Growth, NodeAutoscaler
-from pytest_k8sha.workloads.taints import admits
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.workloads.model import Object, Workload
+    from pytest_k8sha.rules.workloads.model import Object, Workload
 
 
 class ClusterAutoscaler(NodeAutoscaler):

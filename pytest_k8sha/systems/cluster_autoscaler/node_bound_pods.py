@@ -1,8 +1,8 @@
 """The pods that ask Cluster Autoscaler to treat them like those of a DaemonSet."""
 
-from pytest_k8sha.kube.objects import annotations_of, owner_of
-from pytest_k8sha.kube.resources import Object
-from pytest_k8sha.workloads.node_bound_pods import NodeBoundPods
+from pytest_k8sha.clusters.kube.objects import annotations_of, owner_of
+from pytest_k8sha.clusters.kube.resources import Object
+from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
 
 _ANNOTATION = "cluster-autoscaler.kubernetes.io/daemonset-pod"
 _BUILT_IN_CONTROLLERS = ("DaemonSet", "Job", "ReplicaSet", "ReplicationController", "StatefulSet")

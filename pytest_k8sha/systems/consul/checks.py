@@ -5,23 +5,23 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import annotations_of, condition, value_at
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import annotations_of, condition, value_at
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
+from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.ready_replicas import ready_replicas
-from pytest_k8sha.workloads.resource_checks import Problem, resource_check
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 SYNCED = (
     *("ServiceIntentions", "ServiceResolver", "ServiceSplitter", "ServiceRouter", "ServiceDefaults", "ProxyDefaults"),

@@ -7,19 +7,19 @@ from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.objects import UNKNOWN
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.objects import UNKNOWN
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 ENTRIES = Rule(
     "LNT-063",

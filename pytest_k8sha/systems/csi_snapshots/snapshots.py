@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.backup.plan import VolumePlan, aged
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.timestamps import hours, seconds_of
-from pytest_k8sha.probes.control_plane import server_time
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan, aged
+from pytest_k8sha.faults.probes.control_plane import server_time
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.rules.judge import Judge
 
 API = "snapshot.storage.k8s.io/v1"
 DEFAULT_CLASS = "snapshot.storage.kubernetes.io/is-default-class"

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.helper_pod import claim_like, temporary_object
-from pytest_k8sha.backup.volumes import file_digests
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.model import nonce
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
+from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.suites.restore.volumes import RESTORED, SOURCE
@@ -22,9 +21,9 @@ from pytest_k8sha.systems.csi_snapshots.snapshots import API
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.backup.plan import Plan, VolumePlan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -73,7 +72,7 @@ def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file
         before = file_digests.read(reader, SOURCE, plan.takes)
         reader.run("sync", timeout=plan.takes)  # a snapshot contains only flushed data
     with temporary_object(snapshots, _snapshot(cluster, plan), namespace) as name:
-        grace_period = _clock.Deadline(ERROR_GRACE_PERIOD)
+        grace_period = clock.Deadline(ERROR_GRACE_PERIOD)
         eventually(
             lambda: _usable(snapshots.get(name, namespace), grace_period),
             what=f"the snapshot {namespace}/{name} is ready to use",
@@ -107,13 +106,10 @@ def _snapshot(cluster: Cluster, plan: VolumePlan) -> Object:
     return {"metadata": {"name": nonce("k8sha-snapshot")}, "spec": spec}
 
 
-def _usable(snapshot: Object, grace_period: _clock.Deadline) -> bool:
+def _usable(snapshot: Object, grace_period: clock.Deadline) -> bool:
     """Whether the snapshot is ready to use. Raises `Inconclusive` if it still has an error after the grace period."""
     status = snapshot.get("status") or {}
     message = (status.get("error") or {}).get("message")
     if message and not status.get("readyToUse") and grace_period.passed:
         raise Inconclusive(f"snapshot {snapshot['metadata']['name']} cannot be used: {redact_text(message)}")
     return bool(status.get("readyToUse"))
-
-
-keep_earlier_names(__name__)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.etcd import KeyValue
+from pytest_k8sha.clusters.kube.etcd import KeyValue
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.backup.plan import EtcdPlan
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
 from pytest_k8sha.drills.context import Outcome
-from pytest_k8sha.model import Verdict
 from pytest_k8sha.systems.etcd.gateway import Gateway
 from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_members
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.backups import DatastoreBackup
-    from pytest_k8sha.fleet.cluster import Cluster
     from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot
 
 

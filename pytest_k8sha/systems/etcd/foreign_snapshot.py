@@ -9,18 +9,18 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube import protobuf
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.kube.objects import is_serving as is_ready
-from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.clusters.kube import protobuf
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.kube.objects import is_serving as is_ready
+from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.systems.etcd import workloads
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.etcd import KeyValue
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.etcd import KeyValue
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _STATUS = 3
 _READY = {"Deployment": 7, "StatefulSet": 3, "DaemonSet": 4}

@@ -5,10 +5,9 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import Inconclusive, RequestError
-from pytest_k8sha.kube.etcd import Etcd, EtcdAccess, KeyValue, WatchEnd
-from pytest_k8sha.model import Impact
+from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess, KeyValue, WatchEnd
+from pytest_k8sha.core.errors import Inconclusive, RequestError
+from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -61,6 +60,3 @@ class Gateway:
             yield
         except RequestError as error:
             raise MemberGone(f"etcd {self.name} returned no usable response: {error}") from error
-
-
-keep_earlier_names(__name__)

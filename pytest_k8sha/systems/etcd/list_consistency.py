@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import K8shaError
+from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.kube.client import Client
+    from pytest_k8sha.clusters.kube.client import Client
 
 LISTED = (
     ("v1", "Namespace"),

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.core import commands
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import RuleResult, report
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.etcd import judge_voters, look
-from pytest_k8sha.workloads.model import RuleResult, report
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.availability.etcd import Look
 
 NEARLY_FULL = 0.8
@@ -90,7 +90,7 @@ def judge_members(looks: list[Look]) -> Iterator[RuleResult]:
                 rule=rule,
                 remedy=(
                     "start it; if it is lost permanently, take a snapshot and run "
-                    f"`{_commands.command('etcdctl member remove {}', member.id)}`"
+                    f"`{commands.command('etcdctl member remove {}', member.id)}`"
                 ),
                 code="member-not-answering" if member.name else "member-not-started",
             )

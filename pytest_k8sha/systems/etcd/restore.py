@@ -11,21 +11,20 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.reliability import Rta
-from pytest_k8sha.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
-from pytest_k8sha.model import nonce
-from pytest_k8sha.probes import canary, control_plane
-from pytest_k8sha.probes.api import apiread
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.sample import Outcome as Sent
-from pytest_k8sha.probes.stores import ConfigMapStore
-from pytest_k8sha.probes.writer import LedgerWriter
-from pytest_k8sha.probes.writes import Outcome
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.reliability import Rta
+from pytest_k8sha.faults.probes import canary, control_plane
+from pytest_k8sha.faults.probes.api import apiread
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.sample import Outcome as Sent
+from pytest_k8sha.faults.probes.stores import ConfigMapStore
+from pytest_k8sha.faults.probes.writer import LedgerWriter
+from pytest_k8sha.faults.probes.writes import Outcome
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
@@ -42,15 +41,15 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.backup.plan import EtcdPlan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.probes.availability import Probe
-    from pytest_k8sha.probes.loss import Loss
-    from pytest_k8sha.probes.outage import Fault, Outage
-    from pytest_k8sha.providers.base import Storage, Tools
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.base import Storage, Tools
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.outage import Fault, Outage
     from pytest_k8sha.systems.etcd.workloads import Pods
 
 BEFORE, AFTER = 10, 10
@@ -131,7 +130,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
                 fault = _lose(cluster, gateways, probe)
                 writer.halt()
                 inject = Interval(fault.start, fault.end or fault.start)
-                began = _clock.now()
+                began = clock.now()
                 # Do not wait for hung writes: they end when their API server stops.
                 members = restore_members(cluster, plan, storage, gateways, restored_from, revision)
             with suppress(WaitTimeout):  # the samples show that it did not recover
@@ -155,7 +154,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
                 drill.obstacle = foreign_snapshot.obstacle(cluster)
         if rto is not None:
             noticed = min(s.done for s in outage.samples if s.outcome is not Sent.MISSED and not s.ok)
-            drill.rta = Rta.between(inject, max(noticed, inject.lo), Interval.exactly(began), rto, _clock.now())
+            drill.rta = Rta.between(inject, max(noticed, inject.lo), Interval.exactly(began), rto, clock.now())
     finally:
         ledger.close()
     return drill
@@ -366,6 +365,3 @@ def _await_workloads(cluster: Cluster, drill: Drill, before: dict[str, Pods]) ->
     except K8shaError:
         if not drill.workloads:
             raise
-
-
-keep_earlier_names(__name__)

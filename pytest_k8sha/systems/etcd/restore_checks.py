@@ -4,21 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup import reliability
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.probes import control_plane, loss
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age, within
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.disaster_recovery.backup import reliability
+from pytest_k8sha.faults.probes import control_plane, loss
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age, within
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import BACKUP, CLUSTER_RESTORE
 from pytest_k8sha.systems.etcd import snapshot_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.backup.plan import EtcdPlan, Objectives, Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives, Plan
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
 
 OWN = "RPO with a snapshot that the drill made"
@@ -304,7 +303,7 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     loss.unaltered(judge, drill.loss)
     remedy = "take snapshots more often"
     if drill.source is None:
-        inject = drill.inject + Interval.exactly(_clock.epoch() - _clock.now())
+        inject = drill.inject + Interval.exactly(clock.epoch() - clock.now())
         check_age(judge, reliability.RPO, snapshot_time.moment(drill.taken.content), inject, objectives.rpo, remedy)
     else:
         within(judge, OWN, drill.loss.rpo(drill.inject), objectives.rpo, remedy, name="RPO")
@@ -332,6 +331,3 @@ def soon_back(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     within(judge, "RTO", drill.rto, objectives.rto, "rehearse the restore, and have its commands ready")
     if drill.rta is not None:
         drill.rta.measure(judge)
-
-
-keep_earlier_names(__name__)

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.backup.reliability import Rta
-    from pytest_k8sha.errors import K8shaError
-    from pytest_k8sha.kube.etcd import KeyValue, WatchEnd
-    from pytest_k8sha.probes.interval import Interval
-    from pytest_k8sha.probes.loss import Loss
+    from pytest_k8sha.clusters.kube.etcd import KeyValue, WatchEnd
+    from pytest_k8sha.core.errors import K8shaError
+    from pytest_k8sha.disaster_recovery.backup.reliability import Rta
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.systems.etcd import content, snapshot
 
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands, _process
-from pytest_k8sha.errors import Inconclusive, ProgramFailed
+from pytest_k8sha.core import commands, processes
+from pytest_k8sha.core.errors import Inconclusive, ProgramFailed
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.providers.base import Storage
+    from pytest_k8sha.clusters.providers.base import Storage
 
 TRAILER = 32
 """The length of the SHA-256 that etcd appends. The database itself consists of whole pages, so its size is a multiple
@@ -44,9 +44,9 @@ def take(storage: Storage, target: Path, member: int = 0) -> None:
     access = storage.access
     command: list[str | Path] = [storage.tools.program("etcdctl"), "--endpoints", access.urls[member]]
     command += ["--cacert", access.ca, "--cert", access.cert, "--key", access.key]
-    command += _commands.argv("--command-timeout 60s snapshot save {}", target)
+    command += commands.argv("--command-timeout 60s snapshot save {}", target)
     try:
-        _process.run(command, timeout=_TIMEOUT)
+        processes.run(command, timeout=_TIMEOUT)
     except ProgramFailed as error:
         raise Inconclusive(f"no snapshot could be taken of {access.urls[member]}: {error}") from error
     target.chmod(0o600)

@@ -11,15 +11,14 @@ from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube import protobuf
-from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.clusters.kube import protobuf
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.kube.etcd import KeyValue
+    from pytest_k8sha.clusters.kube.etcd import KeyValue
 
 LEASE_RENEW_INTERVAL = 10.0
 """Seconds between two renewals of an API server's Lease. The data may be this much newer than the newest Lease."""
@@ -81,6 +80,3 @@ def _renewed(value: bytes) -> float | None:
         seconds, nanos = (protobuf.integer(value, _SPEC, _RENEW_TIME, field) for field in (_SECONDS, _NANOS))
         return seconds + nanos / 1e9 or None
     return None
-
-
-keep_earlier_names(__name__)

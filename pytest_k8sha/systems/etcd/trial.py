@@ -6,20 +6,20 @@ import shutil
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.plan import BUMP
-from pytest_k8sha.errors import EnvironmentFailure, Inconclusive, K8shaError, ProgramFailed
-from pytest_k8sha.kube.etcd import Etcd, EtcdAccess
-from pytest_k8sha.model import Impact
+from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
+from pytest_k8sha.core import commands, processes
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, ProgramFailed
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.plan import BUMP
 from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.providers.base import Tools
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.providers.base import Tools
+    from pytest_k8sha.core.safety.journal import Journal
 
 _BUMPS_SINCE = (3, 5, 10)
 _TIMEOUT = 300.0
@@ -56,7 +56,7 @@ def restore(tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[
     ``target`` must not exist. Raises `Unrestorable` with the output of ``etcdutl``, `Untried` after a timeout or if
     this machine lacks a resource, and `EnvironmentFailure` if ``etcdutl`` is too old to bump revisions.
     """
-    command = _commands.argv("{} snapshot restore {} --data-dir {}", tools.program("etcdutl"), snapshot, target)
+    command = commands.argv("{} snapshot restore {} --data-dir {}", tools.program("etcdutl"), snapshot, target)
     command += membership
     if bump:
         version = tools.version("etcdutl")
@@ -69,7 +69,7 @@ def restore(tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[
         command += ["--bump-revision", str(bump), "--mark-compacted"]
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
-        done = _process.run(command, timeout=_TIMEOUT, check=False)
+        done = processes.run(command, timeout=_TIMEOUT, check=False)
     except ProgramFailed as error:
         shutil.rmtree(target, ignore_errors=True)
         raise Untried(f"{snapshot.name} was not restored: {error}") from error
@@ -104,7 +104,7 @@ def member(tools: Tools, data: Path, journal: Journal | None = None) -> Iterator
     command += ["--listen-peer-urls", "unix://trial:2"]
     log = folder / "trial.log"
     entry = journal.intent("process", place=str(folder), role="etcd of a trial restore", kin=["etcd"]) if journal else 0
-    program = _process.start(command, log=log, cwd=folder, die_with_parent=True, detached=True)
+    program = processes.start(command, log=log, cwd=folder, die_with_parent=True, detached=True)
     if journal:
         journal.made(entry, pid=program.pid, created=program.id.created)
     gateway = Gateway(Etcd(EtcdAccess((f"unix://{folder}/trial:1",)), Impact.DISRUPT))

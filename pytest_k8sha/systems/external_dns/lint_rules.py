@@ -8,20 +8,20 @@ from difflib import get_close_matches
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, value_at
-from pytest_k8sha.lint.network_rules import DNS_RECORD
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_rules import DNS_RECORD
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.external_dns.records import Record
-    from pytest_k8sha.workloads.objects import Object
 
 ANNOTATIONS = ("hostname", "internal-hostname", "ttl", "target", "set-identifier", "aws-weight", "aws-region")
 ANNOTATIONS_OF_ROUTING = ("aws-failover", "aws-health-check-id", "aws-evaluate-target-health", "aws-multi-value-answer")

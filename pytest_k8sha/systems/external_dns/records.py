@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _durations
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import Location
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core import durations
+from pytest_k8sha.rules.lint.mistakes import Location
 from pytest_k8sha.systems.external_dns import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Container, Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 ALPHA_PREFIX, PREFIX = "external-dns.alpha.kubernetes.io/", "external-dns.kubernetes.io/"
 NEW_PREFIX_SINCE = (0, 22, 0)
@@ -51,7 +51,7 @@ class Record:
         """In seconds; None if it is missing or invalid."""
         text = self.properties.get("ttl", "")
         seconds = (
-            float(text) if re.fullmatch(r"\d{1,10}", text) else _durations.seconds(text) if "d" not in text else None
+            float(text) if re.fullmatch(r"\d{1,10}", text) else durations.seconds(text) if "d" not in text else None
         )
         return seconds if seconds and 1 <= seconds < 2**31 else None
 

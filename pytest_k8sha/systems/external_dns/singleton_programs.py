@@ -1,5 +1,5 @@
 """Two replicas of external-dns send conflicting updates, so its chart allows at most one."""
 
-from pytest_k8sha.workloads.singletons import SingletonProgram
+from pytest_k8sha.rules.workloads.singletons import SingletonProgram
 
 SINGLETON_PROGRAMS = [SingletonProgram("external-dns")]

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.workloads.objects import owner_of
-from pytest_k8sha.workloads.operators import WorkloadOperator
+from pytest_k8sha.rules.workloads.objects import owner_of
+from pytest_k8sha.rules.workloads.operators import WorkloadOperator
 
 if TYPE_CHECKING:
-    from pytest_k8sha.workloads.indexes import Indexes
-    from pytest_k8sha.workloads.workload import Workload
+    from pytest_k8sha.rules.workloads.indexes import Indexes
+    from pytest_k8sha.rules.workloads.workload import Workload
 
 FLAGGER_CANARY = ("flagger.app", "Canary")
 

@@ -6,17 +6,17 @@ import re
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 TEMPLATES = "templates.gatekeeper.sh", "ConstraintTemplate"
 _KIND = "spec.crd.spec.names.kind"

@@ -1,5 +1,5 @@
 """The Gatekeeper resources that create no pods or Services."""
 
-from pytest_k8sha.lint.custom_resources import PassiveResources
+from pytest_k8sha.rules.lint.custom_resources import PassiveResources
 
 PASSIVE_RESOURCES = [PassiveResources(api_groups=("gatekeeper.sh",))]

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
 from pytest_k8sha.systems.gateway_api.objects import (
     GROUP,
     PARENTS,
@@ -18,13 +19,12 @@ from pytest_k8sha.systems.gateway_api.objects import (
     mappings,
     namespace_of,
 )
-from pytest_k8sha.workloads.model import RuleResult, subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from pytest_k8sha.rules.workloads.model import Object
     from pytest_k8sha.systems.gateway_api.objects import GatewayObjects, Listener
-    from pytest_k8sha.workloads.model import Object
 
 RULE = "routes and Gateways refer to objects that exist and allow the reference, and their controller accepts them"
 

@@ -8,9 +8,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.tenancy.writers import writer
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.suites.tenancy.admission_policies import refused
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.systems.gateway_api.objects import (
@@ -21,17 +23,15 @@ from pytest_k8sha.systems.gateway_api.objects import (
     mapping,
     namespace_of,
 )
-from pytest_k8sha.tenancy.writers import writer
-from pytest_k8sha.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.discovery import Kind
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
     from pytest_k8sha.systems.gateway_api.objects import Listener
-    from pytest_k8sha.tenancy.tenant import Tenant
 
 Object = dict[str, Any]
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.systems.gateway_api import references
 from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
-from pytest_k8sha.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.manifest_set import ManifestSet
-    from pytest_k8sha.workloads.model import RuleResult
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.workloads.model import RuleResult
 
 
 def _lint_references(applied: ManifestSet) -> Iterator[RuleResult]:

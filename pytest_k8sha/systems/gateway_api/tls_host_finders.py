@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.suites.availability.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
 
 
 def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) -> Iterator[TlsHost]:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.changes import DeploymentTool
-from pytest_k8sha.kube.objects import annotations_of, group_of, labels_of, value_at
+from pytest_k8sha.clusters.kube.changes import DeploymentTool
+from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, labels_of, value_at
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.kube.changes import ObjectsOfKind
+    from pytest_k8sha.clusters.kube.changes import ObjectsOfKind
 
 _KUSTOMIZE = "kustomize.toolkit.fluxcd.io"
 

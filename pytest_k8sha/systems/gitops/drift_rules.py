@@ -1,6 +1,6 @@
 """The labels and annotations in which Argo CD and Flux record a cluster's Application, Kustomization or HelmRelease."""
 
-from pytest_k8sha.cluster_comparison.drift import DriftRule
+from pytest_k8sha.disaster_recovery.multicluster.drift import DriftRule
 
 DRIFT_RULES = [
     DriftRule(

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_verbs.custom_readiness import ReadinessRule
+from pytest_k8sha.clusters.verbs.custom_readiness import ReadinessRule
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 def _is_synced_and_healthy(status: Object) -> tuple[bool, str]:

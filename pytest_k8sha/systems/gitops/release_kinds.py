@@ -1,6 +1,6 @@
 """The resources of Flux and Argo CD that deploy manifests from a chart or a repository."""
 
-from pytest_k8sha.lint.skipped import ReleaseKind
+from pytest_k8sha.rules.lint.skipped import ReleaseKind
 
 RELEASE_KINDS = [
     ReleaseKind("helm.toolkit.fluxcd.io", "HelmRelease"),

@@ -1,8 +1,8 @@
 """The balloon pods, which reserve the part of a resizable node that its machine does not currently have."""
 
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.kube.resources import Object
-from pytest_k8sha.workloads.node_bound_pods import NodeBoundPods
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.resources import Object
+from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
 
 
 def _is_balloon(pod: Object) -> bool:

@@ -12,15 +12,14 @@ import secrets
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _files
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.failover.plan import Gate
+    from pytest_k8sha.disaster_recovery.failover.plan import Gate
 
 DRIFT = 1.01
 """The clocks of two machines drift apart by far less than 1 % (RFC 5905 assumes 15 ppm)."""
@@ -58,7 +57,7 @@ class Memory:
         return memory
 
     def save(self, path: Path) -> None:
-        _files.write(path, json.dumps(asdict(self)), durable=True)
+        files.write(path, json.dumps(asdict(self)), durable=True)
 
 
 @dataclass
@@ -216,6 +215,3 @@ class Arbiter:
         active, level = self.memory.active, {self.memory.active, *self.memory.level} - {*self.memory.drained}
         eligible = {n: w for n, w in weights.items() if w and n in level and not self.objection(n)}
         return {name: eligible.get(name, 0) if eligible else 100 * (name == active) for name in self.names}
-
-
-keep_earlier_names(__name__)

@@ -15,10 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock, _http
-from pytest_k8sha.errors import EnvironmentFailure, K8shaError, UsageError
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.failover.mechanisms.base import SwitchRefused
+from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 from pytest_k8sha.systems.haproxy.failover_mechanisms import credentials
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from pytest_k8sha import _process
-    from pytest_k8sha.failover.plan import Plan
+    from pytest_k8sha.core import processes
+    from pytest_k8sha.disaster_recovery.failover.plan import Plan
 
 _NOTIFY_TIMEOUT = 2.0
 """Timeout in seconds for telling a member to acquire the lease. If that fails, it does so by itself."""
@@ -45,13 +45,13 @@ class Gatekeeper:
         self._folder, self._file = folder, folder / "gate.json"
         self._secret = credentials(self.rules, base)
         memory = Memory.load(self._file, plan.names)
-        self._arbiter = Arbiter(plan.names, self.rules, memory, _clock.now(), self._keep)
+        self._arbiter = Arbiter(plan.names, self.rules, memory, clock.now(), self._keep)
         self._lock = threading.RLock()
         """Guards the arbiter."""
         self._moving = threading.Lock()
         """Allows one handover at a time."""
         self._socket = base / self.rules.socket if self.rules.socket else None
-        self._program: _process.Program | None = None
+        self._program: processes.Program | None = None
         self._proxy: haproxy.Runtime | None = None
         self._applied: tuple[str, dict[str, int]] | None = None
         self._last_reason = ""
@@ -73,7 +73,7 @@ class Gatekeeper:
             self._traffic()
             with ThreadPoolExecutor(len(self.plan.names)) as pool:
                 while not stopped.is_set():
-                    round_ = _clock.Deadline(self.rules.every)
+                    round_ = clock.Deadline(self.rules.every)
                     self._round(pool)
                     stopped.wait(round_.left)
         finally:
@@ -101,13 +101,13 @@ class Gatekeeper:
         problems = dict(zip(names, pool.map(self._problem, names), strict=True))
         with self._lock:
             for name, problem in problems.items():
-                self._arbiter.record_health(name, problem, _clock.now())
+                self._arbiter.record_health(name, problem, clock.now())
         if not self._moving.acquire(blocking=False):
             return  # an operator's command is in progress
         try:
             self._traffic()
             with self._lock:
-                to, why = self._arbiter.due(_clock.now())
+                to, why = self._arbiter.due(clock.now())
             if why != self._last_reason:
                 self._last_reason = why
                 self._on_event(f"{why}; {to} takes over" if to else why or "no failover is needed")
@@ -126,8 +126,8 @@ class Gatekeeper:
         nonce = secrets.token_hex(8)
         url = str(self.plan.members[name].health)
         try:
-            reply = _http.ask("GET", url.replace("{nonce}", nonce), timeout=self.rules.timeout)
-        except _http.FAILURES as error:
+            reply = http_request.ask("GET", url.replace("{nonce}", nonce), timeout=self.rules.timeout)
+        except http_request.FAILURES as error:
             return f"its health check got no answer ({type(error).__name__} {error})"
         if reply.status != 200:
             return f"its health check returned {reply.status}: {reply.text[:200]}"
@@ -140,7 +140,7 @@ class Gatekeeper:
         problem = self._problem(to)  # a fresh check, not that of the last round
         arbiter = self._arbiter
         with self._lock:
-            arbiter.record_health(to, problem, _clock.now())
+            arbiter.record_health(to, problem, clock.now())
             if objection := arbiter.objection(to, force=force):
                 raise SwitchRefused(objection)
             old = arbiter.memory.active
@@ -151,7 +151,7 @@ class Gatekeeper:
                 self._steer("", dict.fromkeys(self.plan.names, 0))
                 self._end(old)
             with self._lock:
-                arbiter.open(to, _clock.now(), ordered=ordered)
+                arbiter.open(to, clock.now(), ordered=ordered)
         except BaseException:
             arbiter.handing = False
             with suppress(K8shaError):
@@ -163,10 +163,10 @@ class Gatekeeper:
 
     def _end(self, old: str) -> None:
         """Waits until the old writer can no longer acknowledge writes."""
-        while old and (left := self._arbiter.free_at - _clock.now()) > 0:
+        while old and (left := self._arbiter.free_at - clock.now()) > 0:
             if self._right(old, "no", left):
                 return
-            _clock.pause(min(0.1, left))
+            clock.pause(min(0.1, left))
 
     def _keep(self, memory: Memory) -> None:
         try:
@@ -182,8 +182,8 @@ class Gatekeeper:
         url = self.plan.members[name].right
         if url is None:
             return False
-        with suppress(*_http.FAILURES):
-            return _http.ask("POST", f"{url}?held={held}", timeout=timeout, headers=self._secret).status == 200
+        with suppress(*http_request.FAILURES):
+            return http_request.ask("POST", f"{url}?held={held}", timeout=timeout, headers=self._secret).status == 200
         return False
 
     def _lead(self) -> None:
@@ -240,7 +240,7 @@ class Gatekeeper:
         )
         with self._lock:
             arbiter = self._arbiter
-            granted = arbiter.grant(member, term, level if isinstance(level, list) else [], _clock.now(), nonce)
+            granted = arbiter.grant(member, term, level if isinstance(level, list) else [], clock.now(), nonce)
             lease = {"seconds": self.rules.lease, "term": arbiter.memory.term, "word": arbiter.word}
             return Response(200 if granted else 409, lease)
 
@@ -263,13 +263,13 @@ class Gatekeeper:
     def _failback(self) -> None:
         first = self.plan.names[0]
         with self._lock:
-            if reason := self._arbiter.too_soon(first, _clock.now()):
+            if reason := self._arbiter.too_soon(first, clock.now()):
                 raise SwitchRefused(reason)
         self._order(first)
 
     def _status(self) -> dict[str, object]:
         with self._lock:
-            now, arbiter = _clock.now(), self._arbiter
+            now, arbiter = clock.now(), self._arbiter
             memory = arbiter.memory
             return {
                 "active": memory.active,

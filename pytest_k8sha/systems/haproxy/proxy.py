@@ -6,9 +6,9 @@ import shutil
 import socket
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _files, _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
+from pytest_k8sha.core import files, processes
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
+from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -60,14 +60,14 @@ def configuration(listen: str, path: str, addresses: Mapping[str, str], timeout:
     return text
 
 
-def start(listen: str, folder: Path, addresses: Mapping[str, str], timeout: float) -> tuple[_process.Program, Runtime]:
+def start(listen: str, folder: Path, addresses: Mapping[str, str], timeout: float) -> tuple[processes.Program, Runtime]:
     """Starts an HAProxy that exits with this thread. Raises `ProgramUnavailable`, and `StartFailed` with its log."""
     path, file, log = folder / "haproxy.sock", folder / "haproxy.cfg", folder / "haproxy.log"
     path.unlink(missing_ok=True)
     # Relative to its folder, because the full path may be too long for a socket.
     file.write_text(configuration(listen, path.name, addresses, timeout))
     argv = [program(), "-db", "-f", file.name]
-    running = _process.start(argv, log=log, cwd=folder, die_with_parent=True, detached=True)
+    running = processes.start(argv, log=log, cwd=folder, die_with_parent=True, detached=True)
     runtime = Runtime(path)
 
     def ready() -> bool:
@@ -88,7 +88,7 @@ class Runtime:
     def say(self, *commands: str) -> str:
         """Sends commands and returns the output; a successful change has none. Raises `HaproxySilent`."""
         try:
-            with _files.socket_address(self._path) as address, socket.socket(socket.AF_UNIX) as link:
+            with files.socket_address(self._path) as address, socket.socket(socket.AF_UNIX) as link:
                 link.settimeout(_TIMEOUT)
                 link.connect(address)
                 link.sendall(";".join(commands).encode() + b"\n")

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha import _commands
-from pytest_k8sha._signals import Interruption
 from pytest_k8sha.cli import options
 from pytest_k8sha.cli.failover import PLAN
 from pytest_k8sha.cli.subcommands import Subcommand
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.signals import Interruption
 
 
 @click.command("gate")
@@ -26,8 +26,8 @@ from pytest_k8sha.cli.subcommands import Subcommand
 def gate(plan: Path, *, config: bool, state: Path | None) -> None:
     """Run the reference mechanism of a PLAN until interrupted: health checks, failover and fencing with HAProxy."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import EnvironmentFailure
-    from pytest_k8sha.failover import plan as plans
+    from pytest_k8sha.core.errors import EnvironmentFailure
+    from pytest_k8sha.disaster_recovery.failover import plan as plans
     from pytest_k8sha.systems.haproxy import proxy as haproxy
     from pytest_k8sha.systems.haproxy.controller import Gatekeeper
 
@@ -66,12 +66,12 @@ def example(*, out: Path) -> None:
     from contextlib import ExitStack
 
     from pytest_k8sha.cli import console
-    from pytest_k8sha.errors import UsageError
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-    from pytest_k8sha.fleet.run import RunFolder
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.core.errors import UsageError
+    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 
     settings, registry = Settings.from_environment(), Registry()
@@ -97,9 +97,9 @@ def example(*, out: Path) -> None:
         ):
             environment = stack.enter_context(ExampleEnvironment(clusters, out.absolute()))
             progress("running; press Ctrl-C to stop")
-            cluster_options = _commands.options(cluster=[f"{name}={state.provider}" for name, state in kept.items()])
+            cluster_options = commands.options(cluster=[f"{name}={state.provider}" for name, state in kept.items()])
             console.say(
-                _commands.command("k8sha run failover {} -- --k8sha-failover {}", cluster_options, environment.plan)
+                commands.command("k8sha run failover {} -- --k8sha-failover {}", cluster_options, environment.plan)
             )
             stopped.wait()
     finally:

@@ -7,15 +7,15 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.network_rules import BACKENDS, PASSWORD, SYNTAX
-from pytest_k8sha.lint.text_files import TextFormat, TextMistake
+from pytest_k8sha.rules.lint.network_rules import BACKENDS, PASSWORD, SYNTAX
+from pytest_k8sha.rules.lint.text_files import TextFormat, TextMistake
 from pytest_k8sha.systems.haproxy import config
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.lint.text_files import TextFile
-    from pytest_k8sha.lint_engine.finding import Severity
+    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.haproxy.config import Line, Section
 
 API_PORT = ":6443"

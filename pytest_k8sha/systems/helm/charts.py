@@ -6,17 +6,17 @@ import json
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands, _yaml
-from pytest_k8sha.cluster_verbs import programs
-from pytest_k8sha.cluster_verbs.sources import CHART as CHART
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.settings import DEFAULT_KUBERNETES
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.verbs import programs
+from pytest_k8sha.clusters.verbs.sources import CHART as CHART
+from pytest_k8sha.core import commands, yaml_io
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.kube.discovery import Requests
+    from pytest_k8sha.clusters.kube.discovery import Requests
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -51,8 +51,8 @@ def render(
     release = release or _release_name(path)
 
     def template(available: set[str]) -> list[Manifest]:
-        flags = _commands.options(kube_version=version, namespace=namespace, api_versions=sorted(available))
-        command = _commands.argv("helm template {} {} --include-crds --skip-tests --values - {}", release, path, flags)
+        flags = commands.options(kube_version=version, namespace=namespace, api_versions=sorted(available))
+        command = commands.argv("helm template {} {} --include-crds --skip-tests --values - {}", release, path, flags)
         answer = programs.run([command], need=f"the Helm chart {path}", stdin=json.dumps(values).encode())
         objects = manifests.load_text(answer.stdout, f"{path} (helm template)", duplicate_keys=True)
         return [manifest for manifest in objects if _is_installed(manifest)]
@@ -88,8 +88,8 @@ def _release_name(path: Path) -> str:
     """The name of the chart's folder if that is a DNS label, because tests name objects by it; else the chart's."""
     name = path.resolve().name.lower()
     if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
-        shown = programs.run([_commands.argv("helm show chart {}", path)], need=f"the Helm chart {path}")
-        name = re.sub(r"[^a-z0-9]+", "-", str(_yaml.load(shown.stdout)["name"]).lower())
+        shown = programs.run([commands.argv("helm show chart {}", path)], need=f"the Helm chart {path}")
+        name = re.sub(r"[^a-z0-9]+", "-", str(yaml_io.load(shown.stdout)["name"]).lower())
     return name[:_LONGEST_RELEASE].strip("-")
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.changes import DeploymentTool
-from pytest_k8sha.kube.objects import annotations_of
+from pytest_k8sha.clusters.kube.changes import DeploymentTool
+from pytest_k8sha.clusters.kube.objects import annotations_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

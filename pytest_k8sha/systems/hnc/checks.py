@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import is_being_deleted, labels_of, name_of, value_at
-from pytest_k8sha.kube.quantity import parse
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule, resource_check
+from pytest_k8sha.rules.workloads.results import report, require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP
 from pytest_k8sha.systems.hnc.namespace_managers import DEPTH_SUFFIX
-from pytest_k8sha.workloads.resource_checks import Problem, ResourceRule, resource_check
-from pytest_k8sha.workloads.results import report, require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 QUOTA = "HierarchicalResourceQuota"
 

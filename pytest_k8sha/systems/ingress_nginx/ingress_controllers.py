@@ -10,20 +10,20 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import RequestError
-from pytest_k8sha.fix import Fix
-from pytest_k8sha.kube import changes
-from pytest_k8sha.safety.free_text import redact_text
-from pytest_k8sha.safety.redact import MASK
-from pytest_k8sha.workloads.ingresses import CLASS, RULE, IngressController, controller_of
-from pytest_k8sha.workloads.model import RuleResult, subject
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.safety.redact import MASK
+from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, IngressController, controller_of
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.ingresses import Controllers
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.workloads.ingresses import Controllers
+    from pytest_k8sha.rules.workloads.model import Object
 
 _CONDITION = re.compile(r"error|timeout|denied|invalid_header|http_\d{3}|non_idempotent|off")
 NGINX = "ingress-nginx"

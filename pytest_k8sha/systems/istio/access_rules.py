@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, Location, Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
 from pytest_k8sha.systems.istio.mesh_objects import (
     NEVER_MATCHES,
     OPEN_ACCESS,
@@ -22,10 +22,10 @@ from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.lint_engine.finding import Severity
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
-    from pytest_k8sha.workloads.objects import Object
 
 _PRINCIPAL = re.compile(r"([^/*]+)/ns/([^/*]+)/sa/[^/]+")
 _NEEDS_TOKEN = re.compile(r"[rR]equestPrincipals|request\.auth\.")

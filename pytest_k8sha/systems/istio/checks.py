@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.objects import is_being_deleted, labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, value_at
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 from pytest_k8sha.systems.istio.access_rules import selector_of
@@ -14,13 +16,11 @@ from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of, sele
 from pytest_k8sha.systems.istio.failover_checks import check_east_west_gateways, check_localities
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_of, namespace_of
 from pytest_k8sha.systems.istio.service_meshes import remote_secrets
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 @check(

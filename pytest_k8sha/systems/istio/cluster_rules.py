@@ -5,21 +5,21 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.resource_checks import selected_namespaces
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.istio.lint_rules import ISTIO_RULES
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, ClusterScope, namespace_of
 from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.resource_checks import selected_namespaces
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def _mesh_config_maps(cluster: Cluster) -> list[Object]:

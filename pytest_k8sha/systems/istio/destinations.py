@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
 from pytest_k8sha.systems.istio.mesh_objects import (
     NO_DESTINATION,
     NO_FAILOVER,
@@ -20,8 +20,8 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 LOCALITY = "loadBalancer.localityLbSetting"
 STUB_DOMAIN = re.compile(r".+\.svc\..+\.global")

@@ -1,5 +1,5 @@
-"""Constants that extension points have replaced. Only `pytest_k8sha._moved` uses them."""
+"""Constants that extension points have replaced. Only `pytest_k8sha._compat` uses them."""
 
-from pytest_k8sha.workloads import injectors
+from pytest_k8sha.rules.workloads import injectors
 
 MESH_PROXIES = injectors.proxy_names()

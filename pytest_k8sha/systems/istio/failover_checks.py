@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of
 from pytest_k8sha.systems.istio.installation_rules import GATEWAY_PORT, NETWORK
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, spec_of
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 
 @check(

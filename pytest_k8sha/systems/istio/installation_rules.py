@@ -5,16 +5,16 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
 from pytest_k8sha.systems.istio.destinations import STUB_DOMAIN, locality_setting
 from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, NOT_JOINED, namespace_of, spec_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 NETWORK = "topology.istio.io/network"
 GATEWAY_PORT = 15443

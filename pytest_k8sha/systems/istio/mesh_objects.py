@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.engine.finding import Rule
 
 if TYPE_CHECKING:
-    from pytest_k8sha.lint.stateful.pods import Pod
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Pod
+    from pytest_k8sha.rules.workloads.objects import Object
 
 NETWORKING, SECURITY, INSTALL = "networking.istio.io", "security.istio.io", "install.istio.io"
 

@@ -9,23 +9,32 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import yaml
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Comparison,
+    Unknown,
+    Variable,
+    all_of,
+    any_of,
+    assign,
+    atoms,
+    negate,
+)
+from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
+from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, RuleReader
-from pytest_k8sha.tenancy.network.cluster_view import containers, tcp_ports
-from pytest_k8sha.tenancy.network.conditions import Comparison, Unknown, Variable, all_of, any_of, assign, atoms, negate
-from pytest_k8sha.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
-from pytest_k8sha.tenancy.network.steps import Step, allow_all
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.rules.tenancy.network.conditions import Condition
+    from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+    from pytest_k8sha.rules.tenancy.network.reachability import Workload
     from pytest_k8sha.systems.istio.policy_rules import Filter
-    from pytest_k8sha.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.tenancy.network.conditions import Condition
-    from pytest_k8sha.tenancy.network.endpoints import Pod
-    from pytest_k8sha.tenancy.network.reachability import Workload
 
 GROUP = "security.istio.io"
 ROOT_NAMESPACES = ("istio-system", "istio-config", "aks-istio-system")

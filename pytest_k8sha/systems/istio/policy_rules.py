@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.tenancy.network.cluster_view import tcp_ports
-from pytest_k8sha.tenancy.network.conditions import (
+from pytest_k8sha.rules.tenancy.network.cluster_view import tcp_ports
+from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
     Comparison,
     Unknown,
@@ -19,13 +19,13 @@ from pytest_k8sha.tenancy.network.conditions import (
     negate,
     within,
 )
-from pytest_k8sha.tenancy.network.enforcers import unknown_fields
+from pytest_k8sha.rules.tenancy.network.enforcers import unknown_fields
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.tenancy.network.cluster_view import Object
-    from pytest_k8sha.tenancy.network.conditions import Condition
+    from pytest_k8sha.rules.tenancy.network.cluster_view import Object
+    from pytest_k8sha.rules.tenancy.network.conditions import Condition
 
 Filter = Literal["http", "tcp", "ztunnel"]
 """What evaluates a rule: a sidecar on an HTTP port, a sidecar on a TCP port, or the node proxy of ambient mode."""

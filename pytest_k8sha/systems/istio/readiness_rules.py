@@ -1,6 +1,6 @@
 """The kinds of Istio that are ready as soon as they exist."""
 
-from pytest_k8sha.cluster_verbs.custom_readiness import ReadinessRule
+from pytest_k8sha.clusters.verbs.custom_readiness import ReadinessRule
 
 READINESS_RULES = [
     ReadinessRule(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _durations
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core import durations
+from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,
@@ -23,10 +23,10 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.lint_engine.finding import Severity
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
-    from pytest_k8sha.workloads.objects import Object
 
 _SELECTS_CALLERS = {"headers", "queryParams", "sourceLabels", "sourceNamespace"}
 _ADDED_LABELS = ("istio.io/", "kubernetes.io/", "-hash")
@@ -208,7 +208,7 @@ def _http_options(route: Object, at: Location) -> Iterator[Mistake]:
         message = "it retries requests of every method after a 5xx or a timeout, so a write may be executed twice"
         remedy = "unless all writes are idempotent, retry on 5xx only in a route that matches the method GET"
         yield Mistake(TEST_TRAFFIC, "writes-retried", at / "retries", message, remedy, "note")
-    timeout, per_try = (_durations.seconds(str(value_at(route, key))) for key in ("timeout", "retries.perTryTimeout"))
+    timeout, per_try = (durations.seconds(str(value_at(route, key))) for key in ("timeout", "retries.perTryTimeout"))
     if timeout and per_try and per_try >= timeout and value_at(route, "retries.attempts"):
         message = "perTryTimeout is not shorter than the timeout, so a request that times out is never retried"
         yield Mistake(IGNORED, "no-time-to-retry", at / "retries", message, "shorten perTryTimeout", "warning")

@@ -1,6 +1,6 @@
 """The proxy container that Istio adds to pods."""
 
-from pytest_k8sha.workloads.injectors import SidecarInjector
+from pytest_k8sha.rules.workloads.injectors import SidecarInjector
 
 INJECTED_IMAGE = "auto"
 """The image of a container that Istio's webhook completes when a pod is created."""

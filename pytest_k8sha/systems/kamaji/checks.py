@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.guest_rules import UNUSABLE, at, judge_objects
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kamaji import GROUP
 from pytest_k8sha.systems.kamaji.lint_rules import (
@@ -19,15 +20,14 @@ from pytest_k8sha.systems.kamaji.lint_rules import (
     find_store,
     store_of,
 )
-from pytest_k8sha.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 STATE = "status.kubernetesResources.version.status"
 

@@ -6,18 +6,18 @@ import re
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kamaji import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.guest_rules import ObjectRules
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CONTROL_PLANE, DATA_STORE = (GROUP, "TenantControlPlane"), (GROUP, "DataStore")
 REPLICAS = "spec.controlPlane.deployment.replicas"

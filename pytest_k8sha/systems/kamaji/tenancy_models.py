@@ -5,16 +5,16 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.rules.tenancy.guests.model import GuestModel
 from pytest_k8sha.systems.kamaji import GROUP, SYSTEM
-from pytest_k8sha.tenancy.guests.access import Access
-from pytest_k8sha.tenancy.guests.model import GuestModel
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.tenancy.guests.model import Guest
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 
 class KamajiModel(GuestModel):

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison.propagation import CHANGE_CONTROLS
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.objects import display_name
+from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, scope_of, unmet
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, is_divided, named_clusters
-from pytest_k8sha.workloads.objects import display_name
-from pytest_k8sha.workloads.resource_checks import Problem
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = [f"kind:propagationpolicies.{POLICY}"]
 _HAVE_HEALTH = {"Deployment", "StatefulSet", "DaemonSet"}

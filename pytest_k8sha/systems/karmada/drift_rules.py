@@ -1,6 +1,6 @@
 """The labels and annotations by which Karmada ties a member's object to that member's Work."""
 
-from pytest_k8sha.cluster_comparison.drift import DriftRule
+from pytest_k8sha.disaster_recovery.multicluster.drift import DriftRule
 
 DRIFT_RULES = [
     DriftRule(

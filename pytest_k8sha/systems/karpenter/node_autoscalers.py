@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads.model import HOST, RuleResult
+from pytest_k8sha.rules.workloads.node_autoscalers import Growth, NodeAutoscaler
 from pytest_k8sha.systems.karpenter.node_pools import (
     DISRUPTED,
     DO_NOT_DISRUPT,
@@ -14,13 +16,11 @@ from pytest_k8sha.systems.karpenter.node_pools import (
     NodePool,
     is_initializing,
 )
-from pytest_k8sha.workloads.model import HOST, RuleResult
-from pytest_k8sha.workloads.node_autoscalers import Growth, NodeAutoscaler
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.workloads.model import Object, Workload
+    from pytest_k8sha.rules.workloads.model import Object, Workload
 
 USUAL_ZONES = 3
 """A cluster with nodes in this many zones is assumed to use all zones that its NodePools can use."""

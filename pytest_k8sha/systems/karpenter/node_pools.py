@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.kube.quantity import parse
-from pytest_k8sha.workloads import node_affinity
-from pytest_k8sha.workloads.taints import admits
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.rules.workloads import node_affinity
+from pytest_k8sha.rules.workloads.taints import admits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.guest_rules import UNUSABLE, at, judge_objects
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 from pytest_k8sha.systems.kcp.lint_rules import RULES
@@ -15,10 +15,10 @@ from pytest_k8sha.systems.kcp.lint_rules import RULES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.guest_rules import NOT_CONFINED, UNUSABLE, at, for_linter
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at, for_linter
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.guest_rules import ObjectRules
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
+    from pytest_k8sha.rules.workloads.objects import Object
 
 _RBAC = "rbac.authorization.k8s.io"
 _WRITING = {"*", "create", "update", "patch"}

@@ -6,18 +6,18 @@ from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.rules.tenancy.guests.model import GuestModel
 from pytest_k8sha.systems.kcp import SYSTEM, WORKSPACE
-from pytest_k8sha.tenancy.guests.access import Access
-from pytest_k8sha.tenancy.guests.model import GuestModel
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.fleet.spec import PersonaOrder, TenantOrder
-    from pytest_k8sha.tenancy.guests.model import Guest
+    from pytest_k8sha.clusters.spec import PersonaOrder, TenantOrder
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 RBAC = "rbac.authorization.k8s.io"
 

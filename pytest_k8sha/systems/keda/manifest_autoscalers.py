@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.custom_resources import ManifestAutoscaler
+from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
 
 if TYPE_CHECKING:
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def _scalers(obj: Object) -> list[Object]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.availability.proxy_configuration import judge_files
 from pytest_k8sha.systems.keepalived.text_formats import FORMAT
-from pytest_k8sha.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 
 @check(

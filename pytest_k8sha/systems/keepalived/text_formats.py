@@ -10,15 +10,15 @@ from functools import cached_property, lru_cache, reduce
 from operator import or_
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.network_rules import PASSWORD, SYNTAX, VIRTUAL_ADDRESS
-from pytest_k8sha.lint.text_files import TextFormat, TextMistake
+from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX, VIRTUAL_ADDRESS
+from pytest_k8sha.rules.lint.text_files import TextFormat, TextMistake
 from pytest_k8sha.systems.keepalived import config
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.lint.text_files import TextFile
-    from pytest_k8sha.lint_engine.finding import Rule, Severity
+    from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
+    from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.keepalived.config import Block
 
 PASSWORD_LENGTH = 8

@@ -1,6 +1,6 @@
 """How the trial of the API's virtual address controls HAProxy on a host with Keepalived."""
 
-from pytest_k8sha.cluster_comparison.api_balancers import VirtualAddressSystem
+from pytest_k8sha.disaster_recovery.multicluster.api_balancers import VirtualAddressSystem
 
 VIRTUAL_ADDRESSES = [
     VirtualAddressSystem(

@@ -8,8 +8,8 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands, _process, _temporary
-from pytest_k8sha.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.core import commands, processes, temporary
+from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -40,7 +40,7 @@ def find() -> Path | None:
 
 
 def version(path: Path) -> str:
-    return _process.run([path, "version"], timeout=_ANSWER).stdout.strip()
+    return processes.run([path, "version"], timeout=_ANSWER).stdout.strip()
 
 
 def pull_failure(output: str) -> str:
@@ -68,7 +68,7 @@ class Kind:
         arguments += ["--config", config, "--retain", "--wait", f"{timeout:.0f}s"]
         arguments += ["--image", image] if image else []
         before = log.stat().st_size if log.exists() else 0
-        program = _process.start(
+        program = processes.start(
             [self._path(), *arguments], log=log, env=self.engine.environment, cwd=log.parent, die_with_parent=True
         )
         try:
@@ -92,30 +92,30 @@ class Kind:
     def export_logs(self, cluster: str, folder: Path, *, timeout: float) -> str:
         """Exports the nodes' logs to ``folder``. Returns the error, if any, since the export may be partial."""
         try:
-            self._run(_commands.argv("export logs {} --name {}", folder, cluster), timeout=timeout)
+            self._run(commands.argv("export logs {} --name {}", folder, cluster), timeout=timeout)
         except ProgramFailed as error:
             return str(error)
         return ""
 
     def load(self, cluster: str, image: str, nodes: Sequence[str]) -> None:
         """Copies an image of the engine to the nodes."""
-        where = _commands.Options(_commands.argv("--name {} --nodes {}", cluster, ",".join(nodes)))
+        where = commands.Options(commands.argv("--name {} --nodes {}", cluster, ",".join(nodes)))
         if self.engine.name == "docker":  # `kind load docker-image` uses Docker, whatever engine kind is set to use
             try:
-                self._run(_commands.argv("load docker-image {} {}", image, where), timeout=_LOAD)
+                self._run(commands.argv("load docker-image {} {}", image, where), timeout=_LOAD)
             except ProgramFailed as error:
                 if not _MISSING_CONTENT.search(str(error)):
                     raise
             else:
                 return
-        with _temporary.folder() as folder:
+        with temporary.folder() as folder:
             archive = folder / "image.tar"
             self.engine.save(image, archive, timeout=_LOAD)
             self._import(archive, where, nodes)
 
-    def _import(self, archive: Path, where: _commands.Options, nodes: Sequence[str]) -> None:
+    def _import(self, archive: Path, where: commands.Options, nodes: Sequence[str]) -> None:
         try:
-            self._run(_commands.argv("load image-archive {} {}", archive, where), timeout=_LOAD)
+            self._run(commands.argv("load image-archive {} {}", archive, where), timeout=_LOAD)
         except ProgramFailed as error:
             if not _MISSING_CONTENT.search(str(error)):
                 raise
@@ -124,8 +124,8 @@ class Kind:
                 command = ("ctr", "--namespace=k8s.io", "images", "import", "--digests", "-")
                 self.engine.execute(node, *command, stdin=archive.read_bytes(), timeout=_LOAD)
 
-    def _run(self, arguments: Sequence[str | Path], *, timeout: float) -> _process.Completed:
-        return _process.run([self._path(), *arguments], timeout=timeout, env=self.engine.environment)
+    def _run(self, arguments: Sequence[str | Path], *, timeout: float) -> processes.Completed:
+        return processes.run([self._path(), *arguments], timeout=timeout, env=self.engine.environment)
 
     @staticmethod
     def _path() -> Path:

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock, _commands, _process, _wait
-from pytest_k8sha.errors import EnvironmentFailure, K8shaError, ProgramFailed, ProgramUnavailable, WaitTimeout
+from pytest_k8sha.core import clock, commands, processes, wait
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, ProgramFailed, ProgramUnavailable, WaitTimeout
 from pytest_k8sha.systems.kind import frozen_cgroups
 from pytest_k8sha.systems.kind.image_names import full_name
 
@@ -95,8 +95,8 @@ class Engine:
 
     def run(
         self, *arguments: str, timeout: float = _ACT, stdin: bytes | None = None, check: bool = True
-    ) -> _process.Completed:
-        return _process.run([self.name, *arguments], timeout=timeout, stdin=stdin, check=check)
+    ) -> processes.Completed:
+        return processes.run([self.name, *arguments], timeout=timeout, stdin=stdin, check=check)
 
     @cached_property
     def info(self) -> dict[str, Any]:
@@ -133,7 +133,7 @@ class Engine:
 
     def execute(
         self, node: str, *command: str, timeout: float = _ACT, stdin: bytes | None = None, check: bool = True
-    ) -> _process.Completed:
+    ) -> processes.Completed:
         """Runs a command in a node container, no shell between."""
         flags = ["-i"] if stdin is not None else []
         return self.run("exec", *flags, node, *command, timeout=timeout, stdin=stdin, check=check)
@@ -147,7 +147,7 @@ class Engine:
         removed: list[str] = []
         for attempt in range(3):
             if attempt and settle:
-                _clock.pause(_SETTLE)
+                clock.pause(_SETTLE)
             names = self.names(cluster)
             if not names and (attempt or not settle):
                 break
@@ -158,12 +158,12 @@ class Engine:
                 with contextlib.suppress(ProgramFailed):  # the removal continues after a timeout
                     self.run("rm", "-f", "-v", *names, check=False)
         with contextlib.suppress(WaitTimeout):
-            _wait.eventually(lambda: not self.names(cluster), what="the containers are gone", timeout=_GONE)
+            wait.eventually(lambda: not self.names(cluster), what="the containers are gone", timeout=_GONE)
         remaining = self.names(cluster)
         if remaining:
             raise EnvironmentFailure(
                 f"containers of the kind cluster {cluster} cannot be removed: {', '.join(remaining)}",
-                remedy=_commands.command("{} rm -f -v {}", self.name, remaining),
+                remedy=commands.command("{} rm -f -v {}", self.name, remaining),
             )
         volumes = self.run("volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}", timeout=_ANSWER)
         if volumes.stdout.split():
@@ -189,7 +189,7 @@ class Engine:
 
     def image(self, name: str) -> dict[str, Any]:
         """The image with this name; empty if the engine does not have it."""
-        answer = self.run(*_commands.argv("image inspect {}", name), timeout=_ANSWER, check=False)
+        answer = self.run(*commands.argv("image inspect {}", name), timeout=_ANSWER, check=False)
         return dict(json.loads(answer.stdout)[0]) if answer.code == 0 else {}
 
     def created(self, container: str) -> str:
@@ -199,15 +199,15 @@ class Engine:
 
     def build(self, image: str, folder: Path, *, timeout: float) -> None:
         """Builds the image from the Dockerfile of a folder. Raises `ProgramFailed` with the tail of the output."""
-        self.run(*_commands.argv("build -t {} {}", image, folder), timeout=timeout)
+        self.run(*commands.argv("build -t {} {}", image, folder), timeout=timeout)
 
     def save(self, image: str, archive: Path, *, timeout: float) -> None:
         """Writes an image to an archive, under the name that the kubelet looks for and with one platform only."""
         if self.name == "podman" and "@" not in image:
             # Podman calls a local build `shop:dev` `localhost/shop:dev`; the kubelet looks in docker.io/library.
-            self.run(*_commands.argv("tag {} {}", image, full_name(image)))
+            self.run(*commands.argv("tag {} {}", image, full_name(image)))
             image = full_name(image)
-        arguments = _commands.argv("-o {} {}", archive, image)
+        arguments = commands.argv("-o {} {}", archive, image)
         details = self.image(image) if self.name == "docker" else {}
         platform = "/".join(filter(None, map(details.get, ("Os", "Architecture", "Variant"))))
         # Docker has --platform from version 28 on.
@@ -218,7 +218,7 @@ class Engine:
         """Why the image could not be pulled; empty when it was."""
         try:
             name = full_name(image) if self.name == "podman" else image
-            self.run("pull", "-q", *_commands.argv("{}", name), timeout=timeout)
+            self.run("pull", "-q", *commands.argv("{}", name), timeout=timeout)
         except (ProgramFailed, ProgramUnavailable) as error:
             return (str(error).strip().splitlines() or ["no reason was given"])[-1]
         return ""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _wait
-from pytest_k8sha.errors import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.core import wait
+from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.systems.kind.engine import CONTROL_PLANE
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 from pytest_k8sha.systems.kind.partitions import Partitions
@@ -14,7 +14,7 @@ from pytest_k8sha.systems.kind.partitions import Partitions
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.providers.base import Address
+    from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.systems.kind.engine import Engine, NodeContainer
 
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -37,7 +37,7 @@ _HEAL = 180.0
 
 
 class KindFaults:
-    """See `pytest_k8sha.providers.base.Faults`. A member is a control-plane node, counted in the order of the names.
+    """See `clusters.providers.base.Faults`. A member is a control-plane node, counted in the order of the names.
 
     The kubelet restarts a frozen component once its liveness probe has failed long enough (kubeadm: about 80 s), so a
     longer fault must check that it is still frozen.
@@ -66,7 +66,7 @@ class KindFaults:
 
         if done.code:  # Docker gives up after twelve seconds, and all that runs in a node may take longer to end
             condition = f"the container of {node} has ended"
-            _wait.eventually(ended, what=condition, timeout=_GRACE, describe=lambda _: done.stderr.strip())
+            wait.eventually(ended, what=condition, timeout=_GRACE, describe=lambda _: done.stderr.strip())
 
     def resume_heartbeat(self, node: str) -> None:
         self._up(self._node(node, self._nodes()))
@@ -198,7 +198,7 @@ class KindFaults:
         for node in self._control_planes():
             for component in COMPONENTS:
                 self._until_running(node.name, component, _HEAL)
-            _wait.eventually(
+            wait.eventually(
                 lambda name=node.name: self._is_ready(name),  # type: ignore[misc]
                 what=f"the API server on {node.name} is ready",
                 timeout=_HEAL,
@@ -279,8 +279,8 @@ class KindFaults:
             lease = self._ask(control_plane, path)
             return str(json.loads(lease)["spec"]["renewTime"]) if lease else ""
 
-        before = _wait.eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
-        _wait.eventually(
+        before = wait.eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
+        wait.eventually(
             renewed,
             what=f"{node} renews its lease",
             timeout=_HEAL,
@@ -288,7 +288,7 @@ class KindFaults:
         )
 
     def _until_gone(self, node: str, component: str, timeout: float) -> None:
-        _wait.eventually(
+        wait.eventually(
             lambda: not self._runs(node, component),
             what=f"{component} on {node} is gone",
             timeout=timeout,
@@ -296,7 +296,7 @@ class KindFaults:
         )
 
     def _until_running(self, node: str, component: str, timeout: float) -> None:
-        _wait.eventually(
+        wait.eventually(
             lambda: self._runs(node, component),
             what=f"{component} on {node} runs",
             timeout=timeout,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.errors import K8shaError, NotEvaluated, UsageError
-from pytest_k8sha.kube.timestamps import seconds_of
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.systems.kind.image_names import full_name
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ class Images:
         Raises `UsageError` when the engine has none, and `ProgramFailed`."""
         engine = self._kind.engine
         if not engine.has_image(image):
-            remedy = _commands.command("{} build -t {} FOLDER", engine.name, image)
+            remedy = commands.command("{} build -t {} FOLDER", engine.name, image)
             raise UsageError(f"{engine.name} has no such image", value=image, remedy=remedy)
         self._kind.load(self._cluster, image, [node.name for node in engine.nodes(self._cluster) if node.running])
 

@@ -6,7 +6,7 @@ import os
 import shutil
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
+from pytest_k8sha.core import clock
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -38,7 +38,7 @@ class Logs:
     @property
     def fresh(self) -> bool:
         """Whether the nodes' logs have just been fetched."""
-        return self._nodes.exists() and _clock.epoch() - self._nodes.stat().st_mtime < _FRESH
+        return self._nodes.exists() and clock.epoch() - self._nodes.stat().st_mtime < _FRESH
 
     def export(self, kind: Kind, *, timeout: float) -> None:
         """Exports the nodes' logs again. An export error is written to a separate log."""

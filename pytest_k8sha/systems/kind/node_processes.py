@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _wait
-from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.core import wait
+from pytest_k8sha.core.errors import EnvironmentFailure
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.kind.engine import Engine
@@ -34,7 +34,7 @@ class NodeProcesses:
             self._engine.execute(node, "systemctl", "start", "--no-block", _UNIT, check=False)
             return self._engine.execute(node, "systemctl", "is-active", "--quiet", _UNIT, check=False).code == 0
 
-        _wait.eventually(active, what=f"the kubelet on {node} is active", timeout=_DEADLINE, interval=0.3)
+        wait.eventually(active, what=f"the kubelet on {node} is active", timeout=_DEADLINE, interval=0.3)
 
     def kill(self, node: str, container: str) -> None:
         """SIGKILL to every process of a container; its kubelet makes another one. Raises `ProgramFailed` when it does
@@ -60,7 +60,7 @@ class NodeProcesses:
             return not new_pids
 
         condition = f"every process of the container {container} is stopped"
-        _wait.eventually(all_are, what=condition, timeout=_DEADLINE, interval=0.01)
+        wait.eventually(all_are, what=condition, timeout=_DEADLINE, interval=0.01)
 
     def thaw(self, node: str, container: str) -> None:
         """Nothing happens when the container is gone."""

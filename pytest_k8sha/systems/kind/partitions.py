@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.providers.base import Address
+from pytest_k8sha.clusters.providers.base import Address
+from pytest_k8sha.core.errors import EnvironmentFailure
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -66,7 +66,7 @@ getent ahosts "${server%:*}" | awk -v port="${server##*:}" '$2 == "STREAM" { pri
 
 
 class Partitions:
-    """Implements `pytest_k8sha.providers.base.SupportsPartitions`."""
+    """Implements `pytest_k8sha.clusters.providers.base.SupportsPartitions`."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine

@@ -9,10 +9,9 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import EnvironmentFailure, K8shaError
-from pytest_k8sha.providers.base import Prerequisite
+from pytest_k8sha.clusters.providers.base import Prerequisite
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import command
 from pytest_k8sha.systems.kind.engine import Engine
 
@@ -116,7 +115,7 @@ def _inotify(folder: Path = _INOTIFY_FOLDER) -> list[Prerequisite]:
             value = int((folder / name).read_text())
         except (OSError, ValueError):
             continue
-        remedy = _commands.command("sysctl -w fs.inotify.{}={}", name, minimum)
+        remedy = commands.command("sysctl -w fs.inotify.{}={}", name, minimum)
         needs.append(Prerequisite(f"fs.inotify.{name}", value >= minimum, str(value), remedy, needed=False))
     return needs
 
@@ -126,6 +125,3 @@ def _cgroup(version: str) -> list[Prerequisite]:
         return []
     remedy = "use cgroup v2, or a node image whose kubelet has failCgroupV1: false (Kubernetes 1.35 and later)"
     return [Prerequisite("cgroup version", version != "1", version, remedy, needed=False)]
-
-
-keep_earlier_names(__name__)

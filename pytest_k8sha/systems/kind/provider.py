@@ -8,8 +8,11 @@ import secrets
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock, _files, _process, _wait
-from pytest_k8sha.errors import (
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Provider
+from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
+from pytest_k8sha.core import clock, files, processes, wait
+from pytest_k8sha.core.errors import (
     EnvironmentFailure,
     K8shaError,
     NotEvaluated,
@@ -18,10 +21,7 @@ from pytest_k8sha.errors import (
     UsageError,
     WaitTimeout,
 )
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import STATE_FILE, ClusterState, Provider
-from pytest_k8sha.providers.local.nodes import accepts_pods
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.systems.kind import command, node_image, routes
 from pytest_k8sha.systems.kind.command import Kind
 from pytest_k8sha.systems.kind.engine import CLUSTER_LABEL, CONTROL_PLANE, ENGINES, Engine
@@ -36,9 +36,9 @@ if TYPE_CHECKING:
 
     from pydantic import BaseModel
 
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.base import Faults, Prerequisite, Request
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.base import Faults, Prerequisite, Request
 
 MARK_FILE = "kind.json"
 """Written, and synced to the disk, before a cluster is made: what `delete` may remove."""
@@ -57,7 +57,7 @@ _EXPORT = 60.0
 
 
 class KindProvider(Provider):
-    """Clusters of node containers (see `pytest_k8sha.providers.base.Provider`)."""
+    """Clusters of node containers (see `pytest_k8sha.clusters.providers.base.Provider`)."""
 
     name = "kind"
     options: type[BaseModel] = KindOptions
@@ -193,7 +193,7 @@ class KindProvider(Provider):
     def _make(
         self, request: Request, options: KindOptions, engine: Engine, warnings: list[Prerequisite]
     ) -> ClusterState:
-        clock = _clock.Deadline(options.start_timeout)
+        deadline = clock.Deadline(options.start_timeout)
         cluster = f"k8sha-{request.name[:_NAME_PART].rstrip('-')}-{secrets.token_hex(4)}"
         kind, logs = Kind(engine), Logs(request.place, cluster)
         config = request.place / "kind.yaml"
@@ -201,7 +201,7 @@ class KindProvider(Provider):
         request.journal.intent("kind", cluster=request.name, place=str(request.place), name=cluster)
         _write_mark(request.place, cluster, engine.name)
         try:
-            timings = self._bring_up(request, options, kind, cluster, clock)
+            timings = self._bring_up(request, options, kind, cluster, deadline)
             state = self._state(request, options, engine, cluster, made=True, timings=timings)
         except BaseException as error:
             is_ours = isinstance(error, K8shaError)
@@ -243,7 +243,7 @@ class KindProvider(Provider):
         return None
 
     def _bring_up(
-        self, request: Request, options: KindOptions, kind: Kind, cluster: str, clock: _clock.Deadline
+        self, request: Request, options: KindOptions, kind: Kind, cluster: str, deadline: clock.Deadline
     ) -> dict[str, float]:
         count = "from a file" if options.config else f"with {options.nodes} node{'s' if options.nodes > 1 else ''}"
         kubeconfig = request.place / "kubeconfig"
@@ -256,7 +256,7 @@ class KindProvider(Provider):
                     config=request.place / "kind.yaml",
                     image=node_image.chosen(kind.engine, options),
                     log=Logs(request.place, cluster).created,
-                    timeout=clock.left,
+                    timeout=deadline.left,
                 )
                 break
             except ProgramFailed as error:
@@ -264,26 +264,26 @@ class KindProvider(Provider):
                     raise
                 _remove(kind, cluster, kubeconfig, half=True)
                 (request.place / "kubeconfig.lock").unlink(missing_ok=True)
-        timings = {"kind": round(clock.spent, 3)}
+        timings = {"kind": round(deadline.spent, 3)}
         client = _client(request.place)
         node_count = len(kind.engine.nodes(cluster))
         if not node_count:
             raise EnvironmentFailure(f"{kind.engine.name} shows no node container of the cluster that kind created")
         request.progress(f"waiting for {node_count} nodes")
-        left = max(clock.left, 5.0)
-        _wait.eventually(
+        left = max(deadline.left, 5.0)
+        wait.eventually(
             lambda: _ready(client), what=f"{node_count} nodes are Ready", timeout=left, accept=lambda n: n == node_count
         )
         accounts = "/api/v1/namespaces/default/serviceaccounts/default"
-        _wait.eventually(lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left)
-        _wait.eventually(
+        wait.eventually(lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left)
+        wait.eventually(
             lambda: _unready(client),
             what="the cluster's system pods, including DNS, are ready",
-            timeout=max(clock.left, 5.0),
+            timeout=max(deadline.left, 5.0),
             accept=lambda names: not names,
             describe=lambda names: f"not ready: {', '.join(names)}",
         )
-        return {**timings, "ready": round(clock.spent, 3)}
+        return {**timings, "ready": round(deadline.spent, 3)}
 
     def _state(
         self,
@@ -295,7 +295,7 @@ class KindProvider(Provider):
         made: bool,
         timings: dict[str, float],
     ) -> ClusterState:
-        from pytest_k8sha.kube import kubeconfig
+        from pytest_k8sha.clusters.kube import kubeconfig
 
         nodes = engine.nodes(cluster)
         context = kubeconfig.load(request.place / "kubeconfig")
@@ -323,10 +323,10 @@ class KindProvider(Provider):
 
 def _client(folder: Path) -> Client:
     """The administrator's client, for the provider's own reads."""
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.kubeconfig import load
-    from pytest_k8sha.model import Run
-    from pytest_k8sha.safety.guard import Guard
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.kubeconfig import load
+    from pytest_k8sha.core.model import Run
+    from pytest_k8sha.core.safety.guard import Guard
 
     private = folder / "private"
     private.mkdir(mode=0o700, exist_ok=True)
@@ -370,7 +370,7 @@ def _engine(state: ClusterState) -> Engine:
 
 
 def _write_mark(folder: Path, cluster: str, engine: str) -> None:
-    _files.write(folder / MARK_FILE, json.dumps({"cluster": cluster, "engine": engine}), durable=True)
+    files.write(folder / MARK_FILE, json.dumps({"cluster": cluster, "engine": engine}), durable=True)
 
 
 def _mark(folder: Path) -> dict[str, Any] | None:
@@ -384,9 +384,9 @@ def _mark(folder: Path) -> dict[str, Any] | None:
 
 def _end_kind_processes(folder: Path, cluster: str) -> None:
     """Stops processes that were creating a cluster when their owner was killed: on some systems they survive."""
-    for stray in _process.processes_by_path(folder, programs=[command.KIND]):
+    for stray in processes.processes_by_path(folder, programs=[command.KIND]):
         stray.end(_STRAY_GRACE)
-    for stray in _process.processes_by_path(Path(f"{CLUSTER_LABEL}={cluster}"), programs=ENGINES):
+    for stray in processes.processes_by_path(Path(f"{CLUSTER_LABEL}={cluster}"), programs=ENGINES):
         if not stray.wait(_STRAY_GRACE):
             stray.end(_STRAY_GRACE)
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, labels_of
-from pytest_k8sha.workloads.scale_to_zero import WorkloadScaler
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
+from pytest_k8sha.rules.workloads.scale_to_zero import WorkloadScaler
 
 if TYPE_CHECKING:
-    from pytest_k8sha.workloads.workload import Workload
+    from pytest_k8sha.rules.workloads.workload import Workload
 
 
 def knative_minimum(workload: Workload) -> int | None:

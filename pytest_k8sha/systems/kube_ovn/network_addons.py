@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.tenancy.network.addons import (
+from pytest_k8sha.rules.tenancy.network.addons import (
     NetworkAddon,
     PolicyEffect,
     first_spec,
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.tenancy.network.addons import Object
+    from pytest_k8sha.rules.tenancy.network.addons import Object
 
 
 def _subnet_filters(obj: Object) -> bool:

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _durations
-from pytest_k8sha.cluster_comparison import address_ranges
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.network_rules import CONTROL_PLANE, RANGES, range_mistakes
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.pods import is_within
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core import durations
+from pytest_k8sha.rules import address_ranges
+from pytest_k8sha.rules.lint.containers.pods import is_within
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_rules import CONTROL_PLANE, RANGES, range_mistakes
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 KIND = ("kubeadm.k8s.io", "ClusterConfiguration")
 ELECTION = {"lease-duration": "15s", "renew-deadline": "10s", "retry-period": "2s"}
@@ -88,7 +88,7 @@ def _election(flags: dict[str, str], at: Location) -> Iterator[Mistake]:
             message = f"without leader election, the {component} of every control plane node is active at once"
             yield Mistake(CONTROL_PLANE, "no-election", at / "leader-elect", message, "remove the flag")
         return
-    lease, renew, retry = (_durations.seconds(str(flags.get(f"leader-elect-{k}", v))) for k, v in ELECTION.items())
+    lease, renew, retry = (durations.seconds(str(flags.get(f"leader-elect-{k}", v))) for k, v in ELECTION.items())
     if lease and renew and retry and not lease > renew > JITTER * retry:
         message = (
             f"the {component} exits with a lease of {lease:g} s, a deadline of {renew:g} s and a period of {retry:g} s"

@@ -5,18 +5,18 @@ from __future__ import annotations
 import copy
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.kube.patches import Step, apply_step
-from pytest_k8sha.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.patches import Step, apply_step
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 TYPES, SCHEDULING, PREFERENCE = "types.kubefed.io", "scheduling.kubefed.io", "ReplicaSchedulingPreference"
 SCALABLE = ("FederatedDeployment", "FederatedReplicaSet")

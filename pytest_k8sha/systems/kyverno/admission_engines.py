@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.tenancy.admission_rules import WORKLOADS
-from pytest_k8sha.tenancy.policy_engines import AdmissionEngine, EngineRule, matches_namespace
+from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS
+from pytest_k8sha.rules.tenancy.policy_engines import AdmissionEngine, EngineRule, matches_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.kube.discovery import Kind
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.workloads.model import Object
 
 GROUP = "kyverno.io"
 _OPPOSITES = {"In": "NotIn", "NotIn": "In", "Exists": "DoesNotExist", "DoesNotExist": "Exists"}

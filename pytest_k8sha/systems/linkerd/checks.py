@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import is_terminated, labels_of, name_of, value_at
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import is_terminated, labels_of, name_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.storage import report_problems
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
@@ -15,17 +18,14 @@ from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules
 from pytest_k8sha.systems.linkerd.policy_evaluation import has_proxy
 from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TARGETS
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.resource_checks import Problem
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"
 REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import labels_of, value_at
-from pytest_k8sha.kube.units import duration
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.clusters.kube.units import duration
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.systems.linkerd.mistakes import NOT_MIRRORED, REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GROUP = "multicluster.linkerd.io"
 EXPORTED, FEDERATED = "mirror.linkerd.io/exported", "mirror.linkerd.io/federated"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE
 from pytest_k8sha.systems.linkerd.policy_rules import GROUP
@@ -13,8 +13,8 @@ from pytest_k8sha.systems.linkerd.policy_rules import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 ANNOTATED = (("", "Namespace"), ("", "Pod"), ("apps", "Deployment"), ("apps", "StatefulSet"), ("apps", "DaemonSet"))
 

@@ -1,7 +1,7 @@
 """The kinds of Linkerd that can override NetworkPolicies."""
 
+from pytest_k8sha.rules.tenancy.network.addons import MESH, NetworkAddon
 from pytest_k8sha.systems.linkerd import policy_evaluation
-from pytest_k8sha.tenancy.network.addons import MESH, NetworkAddon
 
 NETWORK_ADDONS = [
     NetworkAddon(

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.safety.free_text import redact_text
-from pytest_k8sha.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
-from pytest_k8sha.tenancy.network.conditions import (
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
+from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
     Comparison,
     Unknown,
@@ -26,17 +26,17 @@ from pytest_k8sha.tenancy.network.conditions import (
     selected,
     within,
 )
-from pytest_k8sha.tenancy.network.endpoints import TCP
-from pytest_k8sha.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name
-from pytest_k8sha.tenancy.network.policy import Selector
-from pytest_k8sha.tenancy.network.steps import Step, allow_all
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP
+from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name
+from pytest_k8sha.rules.tenancy.network.policy import Selector
+from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from pytest_k8sha.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.tenancy.network.conditions import Condition
-    from pytest_k8sha.tenancy.network.reachability import Workload
+    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
+    from pytest_k8sha.rules.tenancy.network.conditions import Condition
+    from pytest_k8sha.rules.tenancy.network.reachability import Workload
 
 GROUP = "policy.linkerd.io"
 DEFAULT_POLICY = "config.linkerd.io/default-inbound-policy"

@@ -6,19 +6,19 @@ from collections import Counter
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.tenancy.network.cluster_view import containers
+from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import IGNORED_SETTING, INEFFECTIVE_POLICY, REJECTED
 from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY
-from pytest_k8sha.tenancy.network.cluster_view import containers
-from pytest_k8sha.tenancy.network.policy import Selector
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GROUP, GATEWAY_API = "policy.linkerd.io", "gateway.networking.k8s.io"
 INJECT = "linkerd.io/inject"

@@ -5,18 +5,18 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.kube.units import duration
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.units import duration
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 SPLIT, PROFILE, ROUTE = ("split.smi-spec.io", "TrafficSplit"), ("linkerd.io", "ServiceProfile"), (GROUP, "HTTPRoute")
 _SERVICE_HOST = re.compile(r"([^.]+)\.([^.]+)\.svc\.[^:]+(?::(\d+))?")

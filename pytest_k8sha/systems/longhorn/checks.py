@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, resource_check
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.fixes import fix_replicas
-from pytest_k8sha.workloads.resource_checks import Problem, combine, resource_check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.rules.workloads.model import Object
 
 
 def _volume_problems(volume: Object) -> Iterator[str]:

@@ -6,15 +6,15 @@ import re
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE, Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE, Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"
 REPLACED = {

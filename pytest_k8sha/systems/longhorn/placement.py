@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, report_problems
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
-from pytest_k8sha.workloads.model import subject
-from pytest_k8sha.workloads.resource_checks import Problem
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Object
 
 SHARE_NODES = "replica-soft-anti-affinity"
 """The setting that lets the replicas of a volume share a node."""

@@ -8,20 +8,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, K8shaError, NotEvaluated
-from pytest_k8sha.kube.objects import labels_of, value_at
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import RuleResult, age, report, subject
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
-from pytest_k8sha.workloads.model import RuleResult, age, report, subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -228,6 +227,3 @@ def _runs_for(job: Object, volume: Object, labels: dict[str, str]) -> bool:
     names = [JOB + job["metadata"]["name"], *(GROUP + group for group in job["spec"].get("groups") or [])]
     same_namespace = job["metadata"]["namespace"] == volume["metadata"]["namespace"]
     return same_namespace and any(labels.get(name) == ENABLED for name in names)
-
-
-keep_earlier_names(__name__)

@@ -7,22 +7,21 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha._wait import at_once, eventually
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated, TransportError, WaitTimeout
-from pytest_k8sha.fleet.identity import duplicates
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.identity import duplicates
+from pytest_k8sha.core.errors import NotEvaluated, TransportError, WaitTimeout
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.wait import at_once, eventually
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.cluster_comparison.federation import Plan
-    from pytest_k8sha.cluster_comparison.overview import Overview
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.rules.judge import Judge
 
 Object = dict[str, Any]
 
@@ -273,6 +272,3 @@ def _is_valid(export: Object) -> bool:
 
 
 CHECKS = [check_exports, check_imports]
-
-
-keep_earlier_names(__name__)

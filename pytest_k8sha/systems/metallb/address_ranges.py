@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison.address_ranges import AddressRange, RangeSource
-from pytest_k8sha.kube.objects import name_of, value_at
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.address_ranges import AddressRange, RangeSource
 
 if TYPE_CHECKING:
-    from pytest_k8sha.cluster_comparison.address_ranges import Object, Reader
+    from pytest_k8sha.rules.address_ranges import Object, Reader
 
 GROUP = "metallb.io"
 

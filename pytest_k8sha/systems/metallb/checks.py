@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.network_rules import POOL
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.pods import Scope
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_rules import POOL
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.metallb.address_ranges import GROUP
 from pytest_k8sha.systems.metallb.lint_rules import advertisements, pool_mistakes, service_mistakes
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
 
 
 @check(

@@ -5,21 +5,21 @@ from __future__ import annotations
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison import address_ranges
-from pytest_k8sha.cluster_comparison.address_ranges import AddressRange
-from pytest_k8sha.kube.objects import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.lint.network_rules import POOL, RANGES, range_mistakes
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules import address_ranges
+from pytest_k8sha.rules.address_ranges import AddressRange
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")
 

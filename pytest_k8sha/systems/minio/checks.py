@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, resource_check
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.minio.server_loss import check_server_loss
-from pytest_k8sha.workloads.resource_checks import Problem, combine, resource_check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.rules.workloads.model import Object
 
 MIN_SERVERS = 4
 """Servers per pool. With four, an erasure set still accepts writes after losing one."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.execute import Executed, execute
+from pytest_k8sha.clusters.kube.execute import Executed, execute
+from pytest_k8sha.core.errors import Inconclusive
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
 
 SCRIPT = r"""
 command -v mc > /dev/null || exit 127

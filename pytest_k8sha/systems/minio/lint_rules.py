@@ -5,16 +5,16 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION, Location, Mistake
-from pytest_k8sha.lint.stateful.systems import Image, LintRules
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION, Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import Image, LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Container, Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 REMOVED_IMAGE = Rule(
     "LNT-106",

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.chaos.lock import ClusterLock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.probes.ledger import Ledger
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.pod_access import temporary_volume
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 from pytest_k8sha.suites.availability.store_server_loss import RESTART_TIMEOUT, Remedies, ServerLossTrial
 from pytest_k8sha.systems.minio.bucket import temporary_bucket
 from pytest_k8sha.systems.minio.discovery import discover
-from pytest_k8sha.workloads.pod_access import temporary_volume
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.minio.discovery import Minio
 
 REMEDIES = Remedies(

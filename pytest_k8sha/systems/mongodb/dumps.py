@@ -5,17 +5,17 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts
-from pytest_k8sha.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts
+from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.systems.mongodb import digests
 from pytest_k8sha.systems.mongodb.session import MongoSession
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.backup.databases.dump_restore import Table
-    from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.databases.engine import Server
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.disaster_recovery.databases.engine import Server
 
 _FIND_ROOT = r"""
 first=$(find "$DUMP" -mindepth 2 -type f \( -name '*.metadata.json' -o -name '*.metadata.json.gz' \) | head -n 1)

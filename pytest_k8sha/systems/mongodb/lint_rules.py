@@ -5,16 +5,16 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.kubectl import allows, granted_rules
-from pytest_k8sha.lint.stateful.mistakes import FORBIDDEN, MEMBERS, VERSIONS, Mistake
-from pytest_k8sha.lint.stateful.shell import Command
-from pytest_k8sha.lint.stateful.systems import Dump, Image, LintRules, Server, base_lacks, server_of
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
+from pytest_k8sha.rules.lint.containers.shell import Command
+from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS, Mistake
+from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Container
+    from pytest_k8sha.rules.lint.containers.pods import Container
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
 SIDECAR = "cvallance/mongo-k8s-sidecar"

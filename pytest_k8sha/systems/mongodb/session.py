@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.databases.client_session import RECONNECT_DELAY
-from pytest_k8sha.databases.engine import Status
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.stores import SqlRefused
-from pytest_k8sha.probes.writes import Record
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.databases.client_session import RECONNECT_DELAY
+from pytest_k8sha.disaster_recovery.databases.engine import Status
+from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.writes import Record
 from pytest_k8sha.systems.mongodb import replica_set
 from pytest_k8sha.systems.mongodb.transports import open_transport
 
 if TYPE_CHECKING:
-    from pytest_k8sha.databases.engine import Replication, Server
+    from pytest_k8sha.disaster_recovery.databases.engine import Replication, Server
     from pytest_k8sha.systems.mongodb.transports import Document, Transport
 
 DATABASE = "k8sha"
@@ -32,12 +32,12 @@ REFUSALS = frozenset({UNAUTHORIZED, NOT_WRITABLE_PRIMARY})
 
 
 class MongoSession:
-    """Implements `pytest_k8sha.databases.engine.Session`."""
+    """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
 
     def __init__(self, server: Server, timeout: float) -> None:
         self._server, self._timeout = server, timeout
         self._transport: Transport | None = None
-        self._reconnect_at, self._failure, self._name = _clock.Deadline(0.0), "", ""
+        self._reconnect_at, self._failure, self._name = clock.Deadline(0.0), "", ""
 
     def run(self, command: Document, database: str = "admin", *, tolerate: int | None = None) -> Document:
         """Returns the reply of a command that succeeded, or failed with the code ``tolerate``. Raises as `Session`."""
@@ -75,7 +75,7 @@ class MongoSession:
             try:
                 self._transport = open_transport(self._server, self._timeout)
             except SqlRefused as error:
-                self._reconnect_at, self._failure = _clock.Deadline(RECONNECT_DELAY), str(error)
+                self._reconnect_at, self._failure = clock.Deadline(RECONNECT_DELAY), str(error)
                 raise
         return self._transport
 

@@ -7,18 +7,18 @@ from contextlib import ExitStack
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.cluster_verbs.port_forward import HOST, PortForward
-from pytest_k8sha.databases.client_session import CONNECT_TIMEOUT, ClientSession
-from pytest_k8sha.errors import ApiError, Inconclusive, RequestError
-from pytest_k8sha.kube.execute import execute
-from pytest_k8sha.kube.forward import Forward
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.forward import Forward
+from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
+from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError
+from pytest_k8sha.disaster_recovery.databases.client_session import CONNECT_TIMEOUT, ClientSession
+from pytest_k8sha.faults.probes.stores import SqlRefused
 
 if TYPE_CHECKING:
     from pymongo import MongoClient
 
-    from pytest_k8sha.databases.engine import Server
-    from pytest_k8sha.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.exec_session import ExecSession
+    from pytest_k8sha.disaster_recovery.databases.engine import Server
 
 Document = dict[str, Any]
 

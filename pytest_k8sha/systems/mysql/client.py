@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha.databases.client_session import LOGIN_REMEDY, ClientSession
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
+from pytest_k8sha.faults.probes.stores import SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.databases.engine import Server
-    from pytest_k8sha.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.exec_session import ExecSession
+    from pytest_k8sha.disaster_recovery.databases.engine import Server
 
 FIND_CLIENT = r"""
 client=$(command -v mariadb || command -v mysql) || exit 127
@@ -85,7 +85,7 @@ class MysqlClient(ClientSession):
         # The client has no echo command, and a SELECT needs the server. DELIMITER without an argument makes the client
         # itself print an error with its line number, which marks the end of the response.
         self._line = (self._line if session is self._counted else 0) + 2
-        self._counted, text, deadline = session, f"{statement};\nDELIMITER\n".encode(), _clock.Deadline(timeout)
+        self._counted, text, deadline = session, f"{statement};\nDELIMITER\n".encode(), clock.Deadline(timeout)
         failure = None
         while True:
             printed, rest = session.ask(text, b"ERROR", max(deadline.left, 0.1))

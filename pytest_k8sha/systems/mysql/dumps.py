@@ -6,18 +6,24 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts, Table, sample_width
-from pytest_k8sha.backup.databases.restorable import RestorableDatabase
-from pytest_k8sha.backup.databases.scratch_pod import KILLED
-from pytest_k8sha.backup.helper_pod import HOME
-from pytest_k8sha.databases.engine import Server
-from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+    INCOMPLETE,
+    UNSUPPORTED,
+    DumpScripts,
+    Table,
+    sample_width,
+)
+from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import KILLED
+from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
+from pytest_k8sha.disaster_recovery.databases.engine import Server
+from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
 from pytest_k8sha.systems.mysql.client import BATCH, CONNECT, FIND_CLIENT, MysqlClient
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.backup.plan import ApplicationPlan
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 LONG_TRANSACTION = 3600.0
 """Seconds added to MariaDB's UPDATE_TIME, which can be the start of the last transaction instead of its commit."""

@@ -5,16 +5,16 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import name_of, value_at
-from pytest_k8sha.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CLUSTER, WORK = "cluster.open-cluster-management.io", "work.open-cluster-management.io"
 LOST = (f"{CLUSTER}/unreachable", f"{CLUSTER}/unavailable")

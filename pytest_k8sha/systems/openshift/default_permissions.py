@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.tenancy.default_permissions import DefaultPermissions
+from pytest_k8sha.rules.tenancy.default_permissions import DefaultPermissions
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

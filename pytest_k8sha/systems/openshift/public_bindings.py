@@ -1,6 +1,6 @@
 """The bindings to all users that OpenShift adds to those of Kubernetes."""
 
-from pytest_k8sha.tenancy.default_permissions import PublicBindings
+from pytest_k8sha.rules.tenancy.default_permissions import PublicBindings
 
 PUBLIC_BINDINGS = [
     PublicBindings(

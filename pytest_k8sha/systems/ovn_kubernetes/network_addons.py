@@ -1,6 +1,6 @@
 """The kinds of OVN-Kubernetes that can override NetworkPolicies."""
 
-from pytest_k8sha.tenancy.network.addons import EGRESS_FIREWALL, FIREWALL, NetworkAddon
+from pytest_k8sha.rules.tenancy.network.addons import EGRESS_FIREWALL, FIREWALL, NetworkAddon
 
 NETWORK_ADDONS = [
     NetworkAddon(

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import SystemAbsent
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.pods import Scope
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.errors import SystemAbsent
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.tenancy.admission_rules import API
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule
+from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
-from pytest_k8sha.tenancy.admission_rules import API
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.resource_checks import Problem, ResourceRule
-from pytest_k8sha.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 @check(

@@ -1,7 +1,7 @@
 """The annotation with which a workload exempts itself from all checks of Polaris."""
 
+from pytest_k8sha.rules.tenancy.policy_engines import ExemptingAnnotation
 from pytest_k8sha.systems.polaris import WEBHOOK
-from pytest_k8sha.tenancy.policy_engines import ExemptingAnnotation
 
 EXEMPT = ExemptingAnnotation(
     WEBHOOK,

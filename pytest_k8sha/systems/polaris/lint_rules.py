@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
+from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS, AdmissionRule
 from pytest_k8sha.systems.polaris import WEBHOOK
 from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
-from pytest_k8sha.tenancy.admission_rules import WORKLOADS, AdmissionRule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Container, File, Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Container, File, Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 SEVERITIES = ("danger", "warning", "ignore")
 ISOLATING = {

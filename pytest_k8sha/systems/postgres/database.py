@@ -7,31 +7,30 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._registry import ExtensionPoint
-from pytest_k8sha.backup.databases.restorable import RestorableDatabase
-from pytest_k8sha.backup.helper_pod import HOME
-from pytest_k8sha.databases import operators
-from pytest_k8sha.databases.engine import Engine, Login
-from pytest_k8sha.databases.pod_database import STATEMENT_TIMEOUT, group_of
-from pytest_k8sha.probes.stores import SqlStore
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
+from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.engine import Engine, Login
+from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
+from pytest_k8sha.faults.probes.stores import SqlStore
+from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
 from pytest_k8sha.systems.postgres.scratch import scripts
 from pytest_k8sha.systems.postgres.session import TIMELINE, PostgresSession
 from pytest_k8sha.systems.postgres.tables import read_server
-from pytest_k8sha.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
-    from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.databases.engine import Replication, Server, Status
-    from pytest_k8sha.databases.pod_database import PodDatabase
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.probes.writes import Outcome, Record
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.disaster_recovery.databases.engine import Replication, Server, Status
+    from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+    from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 
 @dataclass(frozen=True)
@@ -55,7 +54,7 @@ kubernetes/citus_k8s.yaml). Each group has its own leader. Group 0 is the coordi
 
 
 class PostgresConnection:
-    """A connection to one server, primary or not. Implements `pytest_k8sha.databases.operators.Connection`.
+    """A connection to one server, primary or not. Implements `disaster_recovery.databases.operators.Connection`.
 
     ``open_reader`` returns another session for `read`, which may take longer than a write.
     """
@@ -242,6 +241,3 @@ class PostgresPlug:
 
     def find(self, cluster: Cluster, namespaces: Collection[str] = ()) -> list[Postgres]:
         return PostgresOperator().discover(cluster, namespaces)
-
-
-keep_earlier_names(__name__)

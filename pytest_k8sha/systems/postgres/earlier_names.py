@@ -1,4 +1,4 @@
-"""Constants of earlier releases that extension points have replaced. Only `pytest_k8sha._moved` uses them."""
+"""Constants of earlier releases that extension points have replaced. Only `pytest_k8sha._compat` uses them."""
 
 from pytest_k8sha.systems.cloudnativepg.postgres_families import POSTGRES_FAMILIES as CLOUDNATIVEPG
 from pytest_k8sha.systems.patroni.postgres_families import POSTGRES_FAMILIES as PATRONI

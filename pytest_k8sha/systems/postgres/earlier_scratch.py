@@ -1,4 +1,4 @@
-"""How earlier releases restored a dump. The checks now use `pytest_k8sha.backup.databases.scratch_pod`."""
+"""How earlier releases restored a dump. The checks now use `disaster_recovery.backup.databases.scratch_pod`."""
 
 from __future__ import annotations
 
@@ -6,19 +6,18 @@ import re
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.databases.dump_files import DUMPS, DumpFiles
-from pytest_k8sha.backup.helper_pod import HOME
-from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS, DumpFiles
+from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.systems.postgres.psql import Psql
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 _ENVIRONMENT = f"""
 PATH="$PATH:$(ls -d /usr/lib/postgresql/*/bin 2> /dev/null | sort -V | tail -n 1)"
@@ -78,6 +77,3 @@ def running(cluster: Cluster, like: Object, container: str, claim: str, plan: Ap
         cluster, helper_pod.manifest(like, {DUMPS: claim}, container=container), plan.namespace
     ) as pod:
         yield Scratch(pod, plan)
-
-
-keep_earlier_names(__name__)

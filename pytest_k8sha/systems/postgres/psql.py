@@ -5,15 +5,14 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.databases.client_session import LOGIN_REMEDY, ClientSession
-from pytest_k8sha.databases.engine import Login
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
+from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.faults.probes.stores import SqlRefused
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.exec_session import ExecSession
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.exec_session import ExecSession
 
 TIMEOUT = 5.0
 """Seconds for one statement. The client enforces it, because the server reports success for a commit that is cancelled
@@ -50,8 +49,8 @@ _SQLSTATE = re.compile("[0-9A-Z]{5}")
 
 
 class Psql(ClientSession):
-    """Implements `pytest_k8sha.probes.stores.Sql` for one pod. ``host`` is the folder of the server's socket, if it is
-    not the default. Values are returned as strings: NULL is empty, and they must not contain line breaks."""
+    """Implements `pytest_k8sha.faults.probes.stores.Sql` for one pod. ``host`` is the folder of the server's socket, if
+    it is not the default. Values are returned as strings: NULL is empty, and they must not contain line breaks."""
 
     program = "psql"
     ping = "SELECT 1"
@@ -84,6 +83,3 @@ class Psql(ClientSession):
     def _describe_failure(self, error: Exception) -> str:
         reason = super()._describe_failure(error).rpartition("FATAL:")[2].strip()
         return f"{reason}; {LOGIN_REMEDY}" if _REJECTED_LOGIN.search(reason) else reason
-
-
-keep_earlier_names(__name__)

@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts
+from pytest_k8sha.core import commands
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts
 
 if TYPE_CHECKING:
-    from pytest_k8sha.probes.stores import Sql
+    from pytest_k8sha.faults.probes.stores import Sql
 
 _SETTINGS = """SELECT name || ' = ' || quote_literal(setting) FROM pg_settings
 WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction', 'cron.database_name',
@@ -121,11 +120,8 @@ _CANNOT_LOAD = r"ERROR: +(?:0A000|58P01|XX000): .* STATEMENT: +CREATE EXTENSION 
 def scripts(source: Sql) -> DumpScripts:
     """Returns the scripts for the dumps of a server."""
     settings = "\n".join(str(line) for (line,) in source(_SETTINGS))
-    start = f"settings={_commands.quote(settings)}\n{START}"
+    start = f"settings={commands.quote(settings)}\n{START}"
     extensions = "|".join(re.escape(str(name)) for (name,) in source("SELECT name FROM pg_available_extensions"))
     missing = rf'{_CANNOT_LOAD}"?({extensions})"?[ ;]' if extensions else ""
     directory = r"(.*)/(?:toc|\d+)\.dat(?:\.\w+)?"
     return DumpScripts(INSPECT, start, LOAD, ERROR, HARMLESS, directory=directory, missing_extension=missing)
-
-
-keep_earlier_names(__name__)

@@ -10,16 +10,15 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.backup.databases.dump_restore import Table
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
+from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.postgres.transactions import WRAPAROUND, Transactions
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from pytest_k8sha.backup.plan import ApplicationPlan
-    from pytest_k8sha.probes.stores import Sql
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.faults.probes.stores import Sql
     from pytest_k8sha.systems.postgres.psql import Psql
 
 FULL_SAMPLE_BYTES = 1 << 17
@@ -111,6 +110,3 @@ def _width(size: int) -> int:
     while size >> (4 * width) > FULL_SAMPLE_BYTES:
         width += 1
     return width
-
-
-keep_earlier_names(__name__)

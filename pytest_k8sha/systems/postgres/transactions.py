@@ -6,12 +6,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.stores import SqlRefused
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from pytest_k8sha.probes.stores import Sql
+    from pytest_k8sha.faults.probes.stores import Sql
 
 LONGEST_TRANSACTION = 3600.0
 """A transaction is assumed to commit within this many seconds of its first write."""

@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING
 
 import promql_parser as ast
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import exporters, promql, templates
 from pytest_k8sha.systems.prometheus.mistakes import ALWAYS, EMPTY_LABEL, NEVER, UNRELIABLE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
+    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
     from pytest_k8sha.systems.prometheus.series import Series
-    from pytest_k8sha.workloads.objects import Object
 
 _MEMBERS = frozenset({"cluster", "instance", "node", "pod"})
 """Labels that differ between the members of a healthy group."""

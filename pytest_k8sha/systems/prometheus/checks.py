@@ -5,22 +5,22 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.lint.stateful.pods import Scope
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
-from pytest_k8sha.workloads.objects import subject
-from pytest_k8sha.workloads.resource_checks import Problem, resource_check
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
 

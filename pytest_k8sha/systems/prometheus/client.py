@@ -11,10 +11,10 @@ from urllib.parse import urlencode, urlsplit
 
 import promql_parser as ast
 
-from pytest_k8sha import _clock, _http
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.metric_sources import ClusterAges, LoadedRule, MetricSample, MissingSeries
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.faults.probes.metric_sources import ClusterAges, LoadedRule, MetricSample, MissingSeries
 from pytest_k8sha.systems.prometheus import promql
 from pytest_k8sha.systems.prometheus.series_search import SeriesSearch
 
@@ -93,7 +93,7 @@ class Client:
         return "its last reload failed, so it runs an older configuration" if succeeded is False else ""
 
     def missing_series(self, rules: Sequence[LoadedRule], history: float, optional: str) -> list[list[MissingSeries]]:
-        start = f"{_clock.wall().timestamp() - history:.0f}"
+        start = f"{clock.wall().timestamp() - history:.0f}"
         names, warnings = self._request("label/__name__/values", lambda data: set(data or ()), start=start)
         if warnings:
             raise Inconclusive(f"the list of metrics of {self.url} may be incomplete: {warnings[0]}")
@@ -105,8 +105,8 @@ class Client:
         """Returns what ``read`` makes of the response's data, and the warnings."""
         url, headers = f"{self.url}/api/v1/{path}", {"Authorization": f"Bearer {self.token}"} if self.token else {}
         try:
-            reply = _http.ask("GET", f"{url}?{urlencode(parameters)}", timeout=TIMEOUT, headers=headers)
-        except _http.FAILURES as error:
+            reply = http_request.ask("GET", f"{url}?{urlencode(parameters)}", timeout=TIMEOUT, headers=headers)
+        except http_request.FAILURES as error:
             raise Inconclusive(f"{self.url} does not answer: {type(error).__name__} {error}") from error
         try:
             body = json.loads(reply.body)

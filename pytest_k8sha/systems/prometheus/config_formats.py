@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.config_files import ConfigFormat
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, INVALID_RULE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 
 
 def _rule_file(at: Location, scope: Scope) -> Iterator[Mistake]:

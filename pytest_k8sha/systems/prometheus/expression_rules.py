@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import promql_parser as ast
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import exporters, promql, selector_rules
 from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import MIRRORED, Series
@@ -16,7 +16,7 @@ from pytest_k8sha.systems.prometheus.series import MIRRORED, Series
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
+    from pytest_k8sha.rules.lint.mistakes import Location
 
 RATES = frozenset({"rate", "irate", "increase", "resets"})
 ABSENT = frozenset({"absent", "absent_over_time"})

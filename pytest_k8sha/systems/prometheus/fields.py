@@ -7,16 +7,16 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.lint_engine.structure import nearest
+from pytest_k8sha.rules.lint.engine.structure import nearest
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import promql
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.lint_engine.finding import Rule
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.workloads.objects import Object
 
 _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
     "list": ("a list", lambda value: isinstance(value, list)),

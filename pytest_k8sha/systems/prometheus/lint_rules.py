@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.prometheus import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Mistake
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def _mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:

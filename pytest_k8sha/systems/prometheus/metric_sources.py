@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._yaml.documents import parse_file
-from pytest_k8sha.checks.system_checks import lacks_system
-from pytest_k8sha.errors import FileProblem, FileProblems
-from pytest_k8sha.probes.metric_sources import DeclaredRule, MetricSource
+from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.yaml_io.documents import parse_file
+from pytest_k8sha.faults.probes.metric_sources import DeclaredRule, MetricSource
+from pytest_k8sha.rules.system_checks import lacks_system
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.prometheus import GROUP, promql
 from pytest_k8sha.systems.prometheus.client import Client
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.series import MIRRORED
-from pytest_k8sha.workloads.objects import subject
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
 
 
 def _query_problem(query: str) -> str:

@@ -2,7 +2,7 @@
 
 import re
 
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
 
 PAGE = "docs/monitoring.md#what-does-the-linter-find"
 OTHER_CLUSTER = re.compile(r"[\w.-]+\.svc\.[\w.-]+\.global(?=:|$)")

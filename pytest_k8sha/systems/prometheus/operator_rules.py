@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import labels_of, value_at
-from pytest_k8sha.kube.selectors import selects
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.systems.prometheus import GROUP, fields, rule_groups, scrape_rules
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUSED
@@ -15,8 +15,8 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 SELECTED_BY = {
     "PrometheusRule": ("rule", ("Prometheus", "ThanosRuler")),

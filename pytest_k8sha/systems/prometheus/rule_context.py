@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from pytest_k8sha.lint.config_files import embedded_documents
+from pytest_k8sha.rules.lint.config_files import embedded_documents
 from pytest_k8sha.systems.prometheus import GROUP, promql
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 
 if TYPE_CHECKING:
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
 
 
 @dataclass

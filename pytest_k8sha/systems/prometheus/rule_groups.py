@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import promql_parser as ast
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import alert_rules, exporters, fields, promql, templates
 from pytest_k8sha.systems.prometheus.expression_rules import RATES, Analysis
 from pytest_k8sha.systems.prometheus.fields import mappings
@@ -18,10 +18,10 @@ from pytest_k8sha.systems.prometheus.rule_context import context_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
-    from pytest_k8sha.workloads.objects import Object
 
 LOOKBACK = 300
 """Seconds for which a query still sees the last sample of a series."""

@@ -6,8 +6,8 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import fields, promql
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHER_CLUSTER, UNUSED, WRONG_DATA
@@ -15,8 +15,8 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.workloads.objects import Object
 
 ACTIONS = ("replace", "hashmod", "lowercase", "uppercase", "keepequal", "dropequal")
 """The relabeling actions that need a target label."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import Series
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from promql_parser import VectorSelector
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
+    from pytest_k8sha.rules.lint.mistakes import Location
 
 _NAMES = re.compile(r"job|instance|cluster|namespace|pod|container|node|deployment|statefulset|phase|code|status")
 """Labels whose values never contain the characters of a pattern, unlike a path or a host."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import promql_parser as ast
 
-from pytest_k8sha.probes.metric_sources import MissingSeries
+from pytest_k8sha.faults.probes.metric_sources import MissingSeries
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.expression_rules import ABSENT
 

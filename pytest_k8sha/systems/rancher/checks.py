@@ -8,23 +8,23 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube.objects import annotations_of, is_being_deleted, labels_of, name_of, value_at
-from pytest_k8sha.kube.quantity import format_quantity, is_quantity, parse
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.quantity import format_quantity, is_quantity, parse
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule, resource_check
+from pytest_k8sha.rules.workloads.results import report, require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.rancher import API_VERSION, GROUP, QUOTA_LABEL
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
-from pytest_k8sha.workloads.resource_checks import Problem, ResourceRule, resource_check
-from pytest_k8sha.workloads.results import report, require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from fractions import Fraction
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 LOCAL = "local"
 """The cluster on which Rancher runs. It holds the Projects of all clusters."""

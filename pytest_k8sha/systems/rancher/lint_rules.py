@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, labels_of
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.lint.tenants.rules import HIERARCHY
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.rancher import GROUP
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 _SUBJECTS = (("userName", "userPrincipalName"), ("groupName", "groupPrincipalName"), ("serviceAccount",))
 

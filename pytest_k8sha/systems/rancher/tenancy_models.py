@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.rules.tenancy import rbac_rules, template
+from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.rancher import API_VERSION, QUOTA_LABEL, SYSTEM
 from pytest_k8sha.systems.rancher.checks import LOCAL, SHARE, TOTAL, amounts
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
-from pytest_k8sha.tenancy import rbac_rules, template
-from pytest_k8sha.tenancy.models.operated import OperatedModel
 
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.tenancy.tenant import Tenant
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 MEMBER = "ProjectRoleTemplateBinding"
 CREATOR = "field.cattle.io/creatorId"

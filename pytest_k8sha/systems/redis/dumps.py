@@ -7,9 +7,15 @@ import re
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _commands
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED, DumpScripts, Table, sample_width
-from pytest_k8sha.model import nonce
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+    INCOMPLETE,
+    UNSUPPORTED,
+    DumpScripts,
+    Table,
+    sample_width,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -91,7 +97,7 @@ def scripts(source: RedisSession) -> DumpScripts:
     for name, path in pairwise(source.optional("MODULE LIST")):
         if name == "path" and path.startswith("/"):
             options += ["--loadmodule", path]
-    return DumpScripts(inspect=_INSPECT, start="", load=f"set -- {_commands.join(options)}\n{_LOAD}", error=_ERROR)
+    return DumpScripts(inspect=_INSPECT, start="", load=f"set -- {commands.join(options)}\n{_LOAD}", error=_ERROR)
 
 
 def digests(session: RedisSession, database: str, like: Mapping[str, Table]) -> dict[str, Table]:

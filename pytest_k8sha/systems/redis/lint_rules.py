@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.stateful.systems import Dump, Image, LintRules, Server, base_lacks
+from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks
 
 if TYPE_CHECKING:
-    from pytest_k8sha.lint.stateful.pods import Container
+    from pytest_k8sha.rules.lint.containers.pods import Container
 
 REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
 

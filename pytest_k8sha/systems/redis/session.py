@@ -5,15 +5,15 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.databases.engine import Replication, Status
-from pytest_k8sha.errors import Inconclusive, K8shaError
-from pytest_k8sha.probes.stores import SqlRefused
-from pytest_k8sha.probes.writes import Record
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.disaster_recovery.databases.engine import Replication, Status
+from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.writes import Record
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.slots import Shard
 
 if TYPE_CHECKING:
-    from pytest_k8sha.databases.engine import Server
+    from pytest_k8sha.disaster_recovery.databases.engine import Server
 
 WAIT_MILLISECONDS = 1000
 
@@ -40,7 +40,7 @@ _MORE_REPLICAS_REMEDY = (
 
 
 class RedisSession(Client):
-    """Implements `pytest_k8sha.databases.engine.Session`."""
+    """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
 
     def __init__(self, server: Server, timeout: float, wait_for_replicas: int = 0) -> None:
         super().__init__(server, timeout)

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._durations import seconds
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.core.durations import seconds
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import age, subject
+from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage, judge_all, report_problems
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
 from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools, ready_daemons
-from pytest_k8sha.workloads.model import age, subject
-from pytest_k8sha.workloads.resource_checks import Problem
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Object
 
 MAX_HEALTH_AGE = 600.0
 """Seconds after which the reported health is stale, in addition to the health check interval of the CephCluster. By

@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, STORAGE, VERSIONS, Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS, Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GROUP = "ceph.rook.io"
 OLDEST_CEPH = 19

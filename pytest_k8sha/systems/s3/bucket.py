@@ -7,16 +7,16 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.files import below
-from pytest_k8sha.errors import EnvironmentFailure, Inconclusive
-from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive
+from pytest_k8sha.disaster_recovery.backup.files import below
+from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from pytest_k8sha.backup.plan import ObjectStorePlan
+    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
 
 
 _ABSENT_SETTINGS = frozenset(
@@ -108,7 +108,7 @@ class Folder:
             raise Inconclusive(f"the file {self._path / key} cannot be read ({error.strerror})") from error
 
     def clock(self) -> Interval:
-        return Interval.exactly(_clock.epoch())
+        return Interval.exactly(clock.epoch())
 
     def care(self) -> Care:
         try:
@@ -167,9 +167,9 @@ class S3:
         """Estimates the store's clock from the Date header, which has whole seconds, and the response time."""
         from email.utils import parsedate_to_datetime
 
-        before = _clock.now()
+        before = clock.now()
         answer = self._request("list_objects_v2", Bucket=self._name, Prefix=self._prefix, MaxKeys=1)
-        took = _clock.now() - before
+        took = clock.now() - before
         text = answer["ResponseMetadata"]["HTTPHeaders"].get("date", "")
         try:
             date = parsedate_to_datetime(text).timestamp()

@@ -8,13 +8,12 @@ from itertools import pairwise
 from statistics import median
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.kube.timestamps import hours
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age
+from pytest_k8sha.clusters.kube.timestamps import hours
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import BACKUP_STORAGE
 from pytest_k8sha.systems.s3 import object_lock
 from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Retention, opened
@@ -22,8 +21,8 @@ from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Retention, opened
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.backup.plan import ObjectStorePlan
-    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.s3.bucket import Care, Item
 
 DAY = 86400.0
@@ -77,9 +76,9 @@ def look(plans: Iterable[ObjectStorePlan]) -> list[StoredBackups]:
             items_by_name = [(item.key.rpartition("/")[2], item) for item in bucket.items()]
             matching = [item for name, item in items_by_name if name and fnmatchcase(name, plan.file)]
             items = sorted(matching, key=lambda item: (item.modified, item.key))
-            before = _clock.epoch()
+            before = clock.epoch()
             now = bucket.clock()
-            skew = Interval(now.lo - _clock.epoch(), now.hi - before)
+            skew = Interval(now.lo - clock.epoch(), now.hi - before)
             care, lock = bucket.care(), None
             if plan.locked and items and isinstance(bucket, S3) and care.said.get("locked") != NO_OBJECT_LOCK:
                 lock = _lock_of(bucket, items[-1])
@@ -317,6 +316,3 @@ def _readable(judge: Judge, stocks: Iterable[StoredBackups]) -> list[StoredBacku
 
 
 CHECKS = [check_backup_age, check_size, check_retention, check_protection]
-
-
-keep_earlier_names(__name__)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.systems.s3.bucket import Retention
 
 if TYPE_CHECKING:
-    from pytest_k8sha.backup.plan import ObjectStorePlan
-    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.s3.bucket import Care, Item
 
 DAY = 86400.0

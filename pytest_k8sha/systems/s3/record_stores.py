@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _limits
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.nightly.store import size_limit, split_bucket
+from pytest_k8sha.core import limits
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.reports.nightly.store import size_limit, split_bucket
 from pytest_k8sha.systems.s3.bucket import s3_client
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ class BucketStore:
     def get(self, key: str) -> bytes | None:
         with self._errors(key), suppress(self._client.exceptions.NoSuchKey):
             body = self._client.get_object(Bucket=self._bucket, Key=self._prefix + key)["Body"]
-            return _limits.read_stream(body, f"{self.location}/{key}", size_limit(key))
+            return limits.read_stream(body, f"{self.location}/{key}", size_limit(key))
         return None
 
     def put(self, key: str, content: bytes) -> None:

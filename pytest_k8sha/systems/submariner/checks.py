@@ -5,25 +5,25 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.cluster_comparison.address_ranges import AddressRange
-from pytest_k8sha.kube.objects import annotations_of, name_of, value_at
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.address_ranges import AddressRange
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.lint_rules import cluster_mistakes
-from pytest_k8sha.workloads.resource_checks import Problem, resource_check
-from pytest_k8sha.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 GATEWAYS = [f"kind:gateways.{GROUP}"]
 GLOBALNET_RANGE = "242.0.0.0/8"
@@ -34,7 +34,7 @@ STALE_AFTER = 3600.0
 def _staleness(gateway: Object) -> str:
     """Empty unless the gateway has stopped reporting. Only an active gateway deletes the objects of dead ones."""
     updated = annotations_of(gateway).get("update-timestamp", "")
-    is_stale = updated.isdecimal() and _clock.wall().timestamp() - float(updated) > STALE_AFTER
+    is_stale = updated.isdecimal() and clock.wall().timestamp() - float(updated) > STALE_AFTER
     return "it has not updated its status for more than an hour" if is_stale else ""
 
 

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cluster_comparison.address_ranges import NOUNS, overlaps_between
-from pytest_k8sha.kube.objects import name_of
-from pytest_k8sha.lint.network_rules import RANGES
-from pytest_k8sha.lint.stateful.mistakes import Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_rules import RANGES
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, routed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Mistake]:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import is_being_deleted, value_at
-from pytest_k8sha.kube.quantity import is_quantity, parse
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
+from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
+from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
+from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.tenancy.models.tenant_crd import API, KIND, messages
-from pytest_k8sha.tenancy.models.tenant_schemas import has_handbook_schema, normalized
-from pytest_k8sha.workloads.resource_checks import Problem, resource_check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 @resource_check(

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.systems.prometheus.checks import CONTROLS
 from pytest_k8sha.systems.thanos import GROUP
-from pytest_k8sha.workloads.resource_checks import Problem, resource_check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 @resource_check(

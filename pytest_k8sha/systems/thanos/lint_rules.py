@@ -6,19 +6,19 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _durations
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.lint.stateful.mistakes import Mistake
-from pytest_k8sha.lint.stateful.systems import Image, LintRules
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core import durations
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.system_rules import Image, LintRules
 from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER, PAGE
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.lint.stateful.pods import Container
+    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.rules.lint.mistakes import Location
 
 DOES_NOT_START = Rule(
     "LNT-074",
@@ -159,7 +159,7 @@ def _compact(container: Container, flags: list[_Flag], at: Location) -> Iterator
         yield Mistake(INCOMPLETE, "compactor-exits", at, message, "add --wait")
     for flag in flags if "downsampling.disable" not in names and container.version >= (0, 25) else ():
         minimum = _MINIMUM_RETENTION.get(flag.name)
-        if minimum and 0 < (_durations.seconds(flag.value) or 0) < (_durations.seconds(minimum) or 0):
+        if minimum and 0 < (durations.seconds(flag.value) or 0) < (durations.seconds(minimum) or 0):
             message = f"--{flag.name}={flag.value} deletes blocks before they are old enough to be downsampled"
             remedy = f"keep them for {minimum} or more, or add --downsampling.disable"
             yield Mistake(DOES_NOT_START, "retention-too-short", flag.at, message, remedy)

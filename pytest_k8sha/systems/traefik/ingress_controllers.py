@@ -10,14 +10,14 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import NotEvaluated, RequestError
-from pytest_k8sha.workloads.ingresses import RULE, IngressController, controller_of
-from pytest_k8sha.workloads.model import RuleResult, subject
+from pytest_k8sha.core.errors import NotEvaluated, RequestError
+from pytest_k8sha.rules.workloads.ingresses import RULE, IngressController, controller_of
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.ingresses import Controllers
-    from pytest_k8sha.workloads.model import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.workloads.ingresses import Controllers
+    from pytest_k8sha.rules.workloads.model import Object
 
 TRAEFIK = "traefik.io/ingress-controller"
 MIDDLEWARES = "traefik.ingress.kubernetes.io/router.middlewares"

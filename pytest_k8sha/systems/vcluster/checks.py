@@ -6,24 +6,24 @@ import base64
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._yaml import tree
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import ApiError, SystemAbsent
-from pytest_k8sha.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, SystemAbsent
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
+from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, Gap, HostNetwork
 from pytest_k8sha.systems.vcluster.values import host_access, switched_on
-from pytest_k8sha.tenancy.network.endpoints import Namespace
-from pytest_k8sha.tenancy.network.rules import Rules
-from pytest_k8sha.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
 
 CONFIG_SECRET = "vc-config-{}"  # noqa: S105 - the name of a Secret
 _ENFORCING = {"baseline", "restricted"}
@@ -144,7 +144,7 @@ def _readiness_gaps(judge: Judge, subject: str, control_plane: Object, etcd: Obj
         ready, replicas = value_at(workload, "status.readyReplicas") or 0, workload["spec"]["replicas"]
         if not ready < needed <= replicas:
             continue
-        if _clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"]) < _STARTUP:
+        if clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"]) < _STARTUP:
             judge.skip(f"the readiness of {subject}", f"its {part} is still starting")
         else:
             remedy = f"read the events and logs of the pods of {name_of(workload)}"

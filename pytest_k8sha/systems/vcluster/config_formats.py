@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.config_files import ConfigFormat
-from pytest_k8sha.lint.stateful.mistakes import Mistake
+from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.mistakes import Location
-    from pytest_k8sha.lint.stateful.pods import Scope
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.mistakes import Location
 
 
 def _mistakes(at: Location, _: Scope) -> Iterator[Mistake]:

@@ -5,21 +5,21 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._yaml import tree
-from pytest_k8sha.errors import FileProblems
-from pytest_k8sha.kube.objects import labels_of, name_of, value_at
-from pytest_k8sha.lint.guest_rules import PAGE, at
-from pytest_k8sha.lint.stateful.mistakes import IGNORED, Location, Mistake
-from pytest_k8sha.lint.stateful.systems import LintRules
-from pytest_k8sha.lint_engine.documents import TWICE
-from pytest_k8sha.lint_engine.finding import Rule
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.lint.engine.documents import TWICE
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.guest_rules import PAGE, at
+from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 HOST_POLICY = Rule(
     "LNT-092",
@@ -101,9 +101,9 @@ def _network_policy(obj: Object, scope: Scope) -> Iterator[Mistake]:
 
 
 def _connections(obj: Object, labels: dict[str, str], together: list[Object]) -> Iterator[Mistake]:
+    from pytest_k8sha.rules.tenancy.network import policy
+    from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
     from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, HostNetwork  # slow, and rarely needed
-    from pytest_k8sha.tenancy.network import policy
-    from pytest_k8sha.tenancy.network.endpoints import Namespace
 
     try:
         policies = [policy.of(entry) for entry in together]

@@ -9,18 +9,18 @@ from urllib.parse import urlsplit
 
 from pydantic import Field
 
-from pytest_k8sha._yaml.documents import parse_file, single_mapping
-from pytest_k8sha.errors import FileProblem, FileProblems, UsageError
-from pytest_k8sha.fleet.spec import PersonaOrder
+from pytest_k8sha.clusters.spec import PersonaOrder
+from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
+from pytest_k8sha.rules.tenancy.guests.access import Access
+from pytest_k8sha.rules.tenancy.guests.model import GuestModel, GuestOptions
 from pytest_k8sha.systems.vcluster import SYSTEM
-from pytest_k8sha.tenancy.guests.access import Access
-from pytest_k8sha.tenancy.guests.model import GuestModel, GuestOptions
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.fleet.spec import TenantOrder
-    from pytest_k8sha.tenancy.guests.model import Guest
+    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 ISOLATED = {
     "policies": {

@@ -9,17 +9,17 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _yaml
-from pytest_k8sha._yaml import tree
-from pytest_k8sha.lint.guest_rules import NOT_CONFINED, PAGE
-from pytest_k8sha.lint_engine.finding import Rule
-from pytest_k8sha.lint_engine.structure import describe_type
+from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.structure import describe_type
+from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, PAGE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Severity
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Severity
 
 INVALID = Rule(
     "LNT-090",
@@ -80,7 +80,7 @@ class ValueMistake:
 @cache
 def _keys(layout: str) -> dict[str, dict[str, str]]:
     """Returns the keys of a layout by their parent, each with its entry in ``values_keys.yaml``."""
-    parents = _yaml.load(Path(__file__).with_name("values_keys.yaml").read_text())[layout]
+    parents = yaml_io.load(Path(__file__).with_name("values_keys.yaml").read_text())[layout]
     return {parent.strip("."): {key.strip("-?#"): key for key in keys.split()} for parent, keys in parents.items()}
 
 

@@ -13,10 +13,10 @@ import zlib
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.backup.manifests import archive
-from pytest_k8sha.backup.manifests.backup import Key, without_computed_endpoints
-from pytest_k8sha.errors import FileProblem, FileProblems, Inconclusive
-from pytest_k8sha.kube.timestamps import seconds_of
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive
+from pytest_k8sha.disaster_recovery.backup.manifests import archive
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, without_computed_endpoints
 from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero.template import Choice, includes
 

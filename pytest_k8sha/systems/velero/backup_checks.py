@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha._plan_file import duration
-from pytest_k8sha.backup.manifests import backup as backups
-from pytest_k8sha.backup.manifests import completeness
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.kube import normalize
-from pytest_k8sha.kube.timestamps import seconds_of
-from pytest_k8sha.probes import control_plane
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.plan_file import duration
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 from pytest_k8sha.systems.velero.archive import API
@@ -25,9 +24,9 @@ from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.backup.manifests.backup import Key
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -123,7 +122,7 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
         phase == "Completed" and not errors,
         name,
         seen=f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings{why and f': {why}'}",
-        remedy=f"read `{_commands.command('velero backup logs {}', stored.name)}`",
+        remedy=f"read `{commands.command('velero backup logs {}', stored.name)}`",
         code="backup-not-completed",
     )
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
@@ -314,6 +313,3 @@ def _is_required(key: Key, plan: VeleroPlan) -> bool:
 
 def _phase(obj: Mapping[str, Any]) -> str:
     return str((obj.get("status") or {}).get("phase", ""))
-
-
-keep_earlier_names(__name__)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import copy
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.backup.manifests.backup import Key
-from pytest_k8sha.kube import normalize
+from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.modifiers import Modifiers
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan

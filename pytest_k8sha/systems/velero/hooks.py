@@ -11,18 +11,18 @@ from collections import Counter
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _commands
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
-from pytest_k8sha.workloads.model import is_terminated
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.velero.archive import Stored
 
 COMMAND = "hook.backup.velero.io/command"
@@ -74,7 +74,7 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
             f"{name}: hooks that failed",
             seen=f"{failed} of {attempted}",
             remedy=f"correct the hook's command; "
-            f"`{_commands.command('velero backup logs {}', stored.name)}` shows its output",
+            f"`{commands.command('velero backup logs {}', stored.name)}` shows its output",
             name=name,
             code="hooks-failed",
         )

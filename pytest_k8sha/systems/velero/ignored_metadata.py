@@ -1,6 +1,6 @@
 """The labels and annotations that Velero adds to objects, and that a comparison with a backup therefore ignores."""
 
-from pytest_k8sha.kube.normalize import IgnoredMetadata
+from pytest_k8sha.clusters.kube.normalize import IgnoredMetadata
 
 RESTORE_LABELS = ("velero.io/backup-name", "velero.io/restore-name")
 """Labels that a restore puts on every object."""

@@ -5,18 +5,18 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import labels_of, value_at
-from pytest_k8sha.kube.selectors import selects, text
-from pytest_k8sha.lint.stateful.backups import script_mistakes
-from pytest_k8sha.lint.stateful.mistakes import INCOMPLETE_BACKUP, Location, Mistake
-from pytest_k8sha.lint.stateful.pods import script_of
-from pytest_k8sha.lint.stateful.systems import LintRules
+from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.clusters.kube.selectors import selects, text
+from pytest_k8sha.rules.lint.containers.backups import script_mistakes
+from pytest_k8sha.rules.lint.containers.pods import script_of
+from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP, Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.lint.stateful.pods import Pod, Scope
-    from pytest_k8sha.workloads.objects import Object
+    from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
+    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def _pods(scope: Scope, *filters: Object) -> list[Pod]:

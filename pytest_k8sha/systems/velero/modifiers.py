@@ -14,18 +14,18 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
 from pydantic import BeforeValidator, Field, field_validator, model_validator
 
-from pytest_k8sha._plan_file import Part
-from pytest_k8sha._yaml.models import load as typed
-from pytest_k8sha.kube.manifests import parse
-from pytest_k8sha.kube.patches import Step, merge
-from pytest_k8sha.kube.patches import apply_step as take
-from pytest_k8sha.kube.selectors import selects
+from pytest_k8sha.clusters.kube.manifests import parse
+from pytest_k8sha.clusters.kube.patches import Step, merge
+from pytest_k8sha.clusters.kube.patches import apply_step as take
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.yaml_io.models import load as typed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from pytest_k8sha.errors import FileProblem
+    from pytest_k8sha.core.errors import FileProblem
 
 Object = dict[str, Any]
 

@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from pydantic import Field, field_validator
 
-from pytest_k8sha._plan_file import Part
-from pytest_k8sha._yaml.models import load_text as typed_text
-from pytest_k8sha.errors import FileProblems, Inconclusive
-from pytest_k8sha.kube.quantity import parse
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.errors import FileProblems, Inconclusive
+from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.yaml_io.models import load_text as typed_text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
 
 Words = Annotated[str, Field(pattern="^(in|ex)cluded(Cluster|Namespace)ScopedResources$")]
 """The filter fields that a policy and a backup template have in common."""

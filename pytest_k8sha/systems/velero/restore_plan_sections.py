@@ -7,8 +7,8 @@ from typing import Self
 
 from pydantic import Field, model_validator
 
-from pytest_k8sha._plan_file import Part, Seconds
-from pytest_k8sha.backup.plan import ObjectStorePlan, RestorePlanSection
+from pytest_k8sha.core.plan_file import Part, Seconds
+from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan, RestorePlanSection
 
 
 class NewCluster(Part):

@@ -10,22 +10,22 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import NotEvaluated, StartFailed, UsageError, WaitTimeout
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.local import ports
-from pytest_k8sha.safety.free_text import redact_text
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import NotEvaluated, StartFailed, UsageError, WaitTimeout
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.velero.archive import API
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.backup.plan import ObjectStorePlan
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.safety.journal import Journal
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.core.settings import Settings
+    from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
 
 SERVER, PLUGIN = "velero", "velero-plugin-for-aws"
 """The binaries. Both are in Velero's images, and the server is also in its releases."""
@@ -79,7 +79,7 @@ class Server:
         self._folder = folder
         self._words = command
         self._journal = journal
-        self._program: _process.Program | None = None
+        self._program: processes.Program | None = None
         self._entry = 0
 
     def start(self) -> None:
@@ -93,7 +93,7 @@ class Server:
         if self._journal:
             self._entry = self._journal.intent("process", place=str(self._folder), role="velero", kin=KIN)
         env = {**os.environ, "VELERO_SCRATCH_DIR": str(self._folder), "VELERO_NAMESPACE": self.namespace}
-        self._program = _process.start(
+        self._program = processes.start(
             self._words, log=self.log, env=env, cwd=self._folder, die_with_parent=True, detached=True
         )
         if self._journal:
@@ -105,7 +105,7 @@ class Server:
             return
         self._program.end(_GRACE)
         self._program = None
-        for stray in _process.processes_by_path(self._folder / PLUGINS, programs=KIN):
+        for stray in processes.processes_by_path(self._folder / PLUGINS, programs=KIN):
             stray.end(1.0)
         if self._journal:
             self._journal.gone([self._entry])
@@ -172,7 +172,7 @@ def running(
             "Velero is only run on a cluster that k8sha created, with the impact ceiling disrupt or higher",
             value=cluster.name,
         )
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.core.settings import Settings
 
     program, plugin = programs(Settings.from_environment())
     plugins = folder / PLUGINS
@@ -196,7 +196,7 @@ def running(
 def makers_of(program: Path) -> list[str]:
     """Returns the `MAKERS` that this server version lists in its help. The server exits on an unknown controller name
     (``removeControllers`` in ``pkg/cmd/server/server.go``)."""
-    text = _process.run([program, "server", "--help"], timeout=60).stdout
+    text = processes.run([program, "server", "--help"], timeout=60).stdout
     listed = re.search(r"--disable-controllers.*?Valid values are\s+([\w,-]+)", text, re.DOTALL)
     controllers = listed[1].split(",") if listed else MAKERS
     return [maker for maker in MAKERS if maker in controllers]
@@ -204,7 +204,7 @@ def makers_of(program: Path) -> list[str]:
 
 def _install(cluster: Cluster, program: Path, folder: Path, namespace: str) -> None:
     """Creates the CRDs, the namespace, and a Deployment without pods, from which a restore reads the helper image."""
-    done = _process.run([program, "install", "--crds-only", "--dry-run", "-o", "yaml"], timeout=60)
+    done = processes.run([program, "install", "--crds-only", "--dry-run", "-o", "yaml"], timeout=60)
     file = folder / "definitions.yaml"
     file.write_text(done.stdout)
     definitions = manifests.load([file])

@@ -6,19 +6,19 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup.manifests import backup as backups
-from pytest_k8sha.backup.manifests import completeness
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet.volume_cleanup import release_all
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.timestamps import seconds_of
-from pytest_k8sha.kube.watch import watch
-from pytest_k8sha.model import Impact, nonce
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import in_time
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.clusters.kube.watch import watch
+from pytest_k8sha.clusters.volume_cleanup import release_all
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import in_time
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.systems.velero import expected, external_effects, hooks, modifiers, server, volumes
 from pytest_k8sha.systems.velero.archive import API, ENDED
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.backup.plan import Plan
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
-    from pytest_k8sha.kube.resources import Resource
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -254,7 +254,7 @@ def _restored(
 def _await_completion(restores: Resource, created: Mapping[str, Any], timeout: float) -> Mapping[str, Any]:
     """Returns the first terminal status. Velero may repeat its last steps, and then loses the count of attempted hooks.
     Raises `WaitTimeout`."""
-    clock, status, attempts = _clock.Deadline(timeout), dict[str, Any](), 0
+    deadline, status, attempts = clock.Deadline(timeout), dict[str, Any](), 0
     name, space, version = (created["metadata"][key] for key in ("name", "namespace", "resourceVersion"))
     for event in watch(restores, space, fields=f"metadata.name={name}", timeout=timeout, version=version):
         for restore in event.object if event.type == "RELISTED" else [event.object]:
@@ -262,7 +262,7 @@ def _await_completion(restores: Resource, created: Mapping[str, Any], timeout: f
             if status.get("phase") in ENDED:
                 return status
     last = str(status.get("phase", "no phase"))
-    raise WaitTimeout("Velero has finished the restore", waited=clock.spent, attempts=attempts, last=last)
+    raise WaitTimeout("Velero has finished the restore", waited=deadline.spent, attempts=attempts, last=last)
 
 
 def _report_comparison(

@@ -8,20 +8,20 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.backup import helper_pod
-from pytest_k8sha.backup.manifests.backup import Key
-from pytest_k8sha.backup.volumes import file_digests
-from pytest_k8sha.checks.catalogue import check
-from pytest_k8sha.errors import K8shaError, NotEvaluated
-from pytest_k8sha.model import Impact, Verdict
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.disaster_recovery.backup import helper_pod
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
+from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.checks.judge import Judge
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 

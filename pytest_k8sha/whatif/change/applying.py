@@ -7,28 +7,28 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError, KindNotServed
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     group_of,
     labels_of,
     name_of,
     value_at,
 )
-from pytest_k8sha.providers.twin import redaction
-from pytest_k8sha.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
+from pytest_k8sha.clusters.providers.twin import redaction
+from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
+from pytest_k8sha.core.errors import ApiError, KindNotServed
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.workloads.admission_requests import Request
 from pytest_k8sha.whatif.change import merging, recreation
 from pytest_k8sha.whatif.change.effects import SERVED_ELSEWHERE, Effect, harmful, of_object, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.workloads.admission_requests import Request
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.discovery import Kind
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _TIMEOUT = 120.0
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")

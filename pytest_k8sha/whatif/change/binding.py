@@ -5,17 +5,17 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     annotations_of,
     labels_of,
     name_of,
 )
+from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.workloads.model import ZONE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _VOLUMES = "/api/v1/persistentvolumes"
 

@@ -6,21 +6,21 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     name_of,
     value_at,
 )
-from pytest_k8sha.model import PLATFORM, UNASSIGNED
-from pytest_k8sha.tenancy.network import admin, port_ranges, unevaluated
-from pytest_k8sha.tenancy.network.addons import NETWORK_ADDONS
-from pytest_k8sha.tenancy.network.cluster_view import declared_ports
-from pytest_k8sha.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.tenancy.network.evaluate import selects
-from pytest_k8sha.tenancy.network.policy import DIRECTIONS, Direction, Policy
-from pytest_k8sha.tenancy.network.port_ranges import PortRange
+from pytest_k8sha.core.model import PLATFORM, UNASSIGNED
+from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
+from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
+from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
+from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import selects
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
+from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
+from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     is_terminated,
     owner_of,
     value_at,
@@ -15,7 +15,7 @@ from pytest_k8sha.whatif.change.manifests import Key
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.change.states import Rehearsal
 
 _IMPORTANT = frozenset({"Namespace", "CustomResourceDefinition", "PersistentVolume", "Service", "Ingress", "CronJob"})

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-    from pytest_k8sha.checks.judge import Judge
+    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.change.manifests import Key
 
 SERVED_ELSEWHERE = frozenset({"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService"})

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     is_serving,
     labels_of,
 )
-from pytest_k8sha.kube.selectors import covers
-from pytest_k8sha.tenancy.network.cluster_view import containers
+from pytest_k8sha.clusters.kube.selectors import covers
+from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 

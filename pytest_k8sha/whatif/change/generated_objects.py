@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import owner_of
+from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _PASSIVE = re.compile(r".*(Monitor|Rule|Route|(Network|Authorization)Policy|Autoscaler)|VirtualService|ScaledObject")
 """These kinds often have the name of a workload, but generate nothing that its pods refer to."""

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.errors import FileProblem, FileProblems
-from pytest_k8sha.kube import manifests, names
-from pytest_k8sha.kube.objects import group_of
-from pytest_k8sha.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.clusters.kube import manifests, names
+from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.errors import FileProblem, FileProblems
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 
 class Key(NamedTuple):

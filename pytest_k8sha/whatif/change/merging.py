@@ -6,14 +6,14 @@ import copy
 import json
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     annotations_of,
     value_at,
 )
-from pytest_k8sha.providers.twin.placeholders import PLACEHOLDER
+from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _ASSIGNED = {
     "PersistentVolumeClaim": ("spec.volumeName", "spec.storageClassName", "spec.dataSource", "spec.dataSourceRef"),

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     value_at,
 )
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from pytest_k8sha.kube.discovery import Kind
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 class Namespaces:

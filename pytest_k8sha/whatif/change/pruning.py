@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.kube.changes import DEPLOYMENT_TOOLS, managed_by
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.changes import DEPLOYMENT_TOOLS, managed_by
+from pytest_k8sha.clusters.kube.objects import (
     labels_of,
     name_of,
     owner_of,
     value_at,
 )
+from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _PLAIN_KINDS = {
     "": ("Service", "PersistentVolumeClaim"),

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.changes import DEPLOYMENT_TOOLS
+from pytest_k8sha.clusters.kube.changes import DEPLOYMENT_TOOLS
 from pytest_k8sha.whatif.change.pruning import is_hook
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 
 def always(manifest: Object) -> bool:

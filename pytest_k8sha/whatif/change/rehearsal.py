@@ -6,17 +6,17 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.objects import (
     group_of,
     is_being_deleted,
     value_at,
 )
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.providers.twin import policies, provider, reader
-from pytest_k8sha.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.tenancy.network.rules import Rules
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.twin import policies, provider, reader
+from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.change import manifests, merging, pruning, settling
 from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted, with_valid_data, without_delay
@@ -28,9 +28,9 @@ from pytest_k8sha.whatif.change.states import Rehearsal, State
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.safety.journal import Journal
 
 
 def rehearse(cluster: Cluster, change: Path, base: Path | None, journal: Journal) -> Rehearsal:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     value_at,
 )
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.safety.journal import Journal
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _RANK = {Verdict.PASSED: 0, Verdict.INCONCLUSIVE: 1, Verdict.FAILED: 2}

@@ -5,16 +5,16 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     name_of,
     value_at,
 )
+from pytest_k8sha.rules.workloads.new_nodes import NewNodes
+from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.generated_objects import may_generate
 from pytest_k8sha.whatif.change.manifests import Key
-from pytest_k8sha.workloads.new_nodes import NewNodes
-from pytest_k8sha.workloads.pod_references import CLUSTER_SCOPED, Reference, references
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator

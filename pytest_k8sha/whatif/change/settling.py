@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import report_wait
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     condition,
     is_being_deleted,
     is_ready,
@@ -18,14 +15,17 @@ from pytest_k8sha.kube.objects import (
     owner_of,
     value_at,
 )
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.whatif.change import binding
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.kube.client import Client
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _KINDS = {
     "apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"),
@@ -99,7 +99,7 @@ class Progress:
 
 def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
     """Returns the rollouts that are stuck, each with the reason. Raises `Inconclusive` if the copy does not settle."""
-    deadline, versions = _clock.Deadline(_TIMEOUT), None
+    deadline, versions = clock.Deadline(_TIMEOUT), None
     while True:
         progress = Progress(client)
         for key, obj in progress.objects.items():
@@ -108,13 +108,13 @@ def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
         busy, stuck = next(progress.busy(before), None), progress.unfinished(before)
         current = busy, {*stuck}, {(_uid(obj), is_serving(obj)) for obj in progress.objects.values()}
         if current != versions:
-            versions, quiet = current, _clock.Deadline(_STALL if busy else _RETRY if stuck else _POLICY_REFRESH)
+            versions, quiet = current, clock.Deadline(_STALL if busy else _RETRY if stuck else _POLICY_REFRESH)
         if quiet.passed and not busy:
             return stuck
         if quiet.passed or deadline.passed:
             raise Inconclusive(f"the copy did not settle after the change: {busy or 'a pod'} is still in progress")
         report_wait("the copy settles after the change", deadline)
-        _clock.pause(0.5)
+        clock.pause(0.5)
 
 
 def _uid(obj: Object) -> str:

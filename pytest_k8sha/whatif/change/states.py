@@ -7,18 +7,18 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.objects import (
+from pytest_k8sha.clusters.kube.objects import (
     owner_of,
 )
-from pytest_k8sha.providers.twin.snapshot import remedy_for
+from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
 if TYPE_CHECKING:
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
-    from pytest_k8sha.tenancy.network.rules import Rules
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.whatif.change.effects import Effect
     from pytest_k8sha.whatif.change.pruning import Pruning
 

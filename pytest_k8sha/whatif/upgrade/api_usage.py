@@ -6,16 +6,16 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, group_of, value_at
+from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, value_at
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.whatif.upgrade import removed_apis
 from pytest_k8sha.whatif.upgrade.plan import subject_of
 from pytest_k8sha.whatif.upgrade.versions import minor_of
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
     from pytest_k8sha.whatif.upgrade.removed_apis import Removal
 

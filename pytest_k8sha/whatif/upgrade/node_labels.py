@@ -7,17 +7,17 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.rules.workloads import node_roles
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.whatif.scenarios import UNIFORM_POOL_LABELS
 from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor, subject_of
-from pytest_k8sha.workloads import node_roles
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.node_selectors import NodeSelector
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
 

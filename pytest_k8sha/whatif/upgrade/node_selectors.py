@@ -6,13 +6,13 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.kube.objects import value_at
-from pytest_k8sha.workloads.node_affinity import holds
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.workloads.node_affinity import holds
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
 
 _SELECTS_NODES = re.compile(r".*[nN]ode(Label)?Selector(s|Terms)?|peerSelector|allowedTopologies")
 _IGNORED = frozenset({"metadata", "status", "containers", "preferredDuringSchedulingIgnoredDuringExecution"})

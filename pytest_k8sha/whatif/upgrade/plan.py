@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.objects import condition, controller, group_of, is_terminated, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import condition, controller, group_of, is_terminated, name_of, value_at
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.whatif.upgrade.versions import minor_of
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
 
-    from pytest_k8sha.kube.resources import Object
-    from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 WORKLOADS = ("pods", "deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch")
 STORAGE = ("persistentvolumes", "storageclasses.storage.k8s.io")

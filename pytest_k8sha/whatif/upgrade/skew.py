@@ -6,10 +6,10 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import is_terminated, name_of
+from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.whatif.upgrade.plan import kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 
 NEWEST = 37
 """The last release that the tables of removed APIs, volume types and node labels cover."""

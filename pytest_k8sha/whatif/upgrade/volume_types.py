@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube.objects import value_at
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, subject_of
-from pytest_k8sha.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.kube.resources import Object
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 _REMOVED = {

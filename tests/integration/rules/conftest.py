@@ -12,13 +12,13 @@ from random import Random
 
 import pytest
 
-from pytest_k8sha._clock import epoch
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.commands import PROGRAMS
-from pytest_k8sha.providers.local.programs import Finder
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core.clock import epoch
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import Settings
 from tests.integration.local_clusters import make, provider_in
 from tests.integration.rules.control_plane import ControlPlane
 

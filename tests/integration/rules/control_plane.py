@@ -8,11 +8,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.denial import attribute
-from pytest_k8sha.errors import ApiError, WaitTimeout
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import ApiError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.denial import attribute
 
 Object = dict[str, Any]
 

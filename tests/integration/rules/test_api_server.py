@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
-from pytest_k8sha.tenancy import admission_rules, pod_variants, resource_limits
-from pytest_k8sha.tenancy.quota_scopes import PodTraits
-from pytest_k8sha.tenancy.tenant import Tenant
-from pytest_k8sha.workloads import containers
-from pytest_k8sha.workloads.model import HOST, Inventory, Workload
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.denial import LIMITS, POD_SECURITY, POLICY, QUOTA
+from pytest_k8sha.rules.tenancy import admission_rules, pod_variants, resource_limits
+from pytest_k8sha.rules.tenancy.quota_scopes import PodTraits
+from pytest_k8sha.rules.tenancy.tenant import Tenant
+from pytest_k8sha.rules.workloads import containers
+from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
 from tests.integration.rules.control_plane import (
     CONTAINER,
     DEADLINE,

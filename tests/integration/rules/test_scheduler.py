@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 from random import Random
 
-from pytest_k8sha.workloads import spread
-from pytest_k8sha.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads import spread
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from tests.integration.rules.control_plane import ControlPlane, Object, manifest, pod_of, workload
 
 EFFECTS = ["NoSchedule", "NoExecute", "PreferNoSchedule"]

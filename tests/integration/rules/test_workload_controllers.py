@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any
 
-from pytest_k8sha._clock import Deadline
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.preflight import pod_risks
-from pytest_k8sha.errors import ApiError
+from pytest_k8sha.core.clock import Deadline
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos.preflight import pod_risks
+from pytest_k8sha.rules.workloads import budgets, references, scale_down
+from pytest_k8sha.rules.workloads.model import Inventory, RuleResult, Workload
 from pytest_k8sha.suites.availability.eviction import evict
-from pytest_k8sha.workloads import budgets, references, scale_down
-from pytest_k8sha.workloads.model import Inventory, RuleResult, Workload
 from tests.integration.rules.control_plane import (
     CONTAINER,
     DEADLINE,

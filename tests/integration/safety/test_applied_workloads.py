@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import sys
 
-from pytest_k8sha import _process
+from pytest_k8sha.core import processes
 
 TESTS = """
 import pytest
 from pytest_k8sha import Inconclusive
 from pytest_k8sha.plugin import inline_checks, running_test
-from pytest_k8sha.service_tests.faults import WorkloadFaults
+from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
 def deployment(name, seconds=0, paused=False, **pod):
     labels = {"app": name}
@@ -73,5 +73,5 @@ def test_the_trials_end_with_the_first_check_if_it_finds_no_database(cluster, mo
 def test_checks_and_faults_wait_for_what_the_test_applied(local_cluster, tmp_path):
     (tmp_path / "test_inner.py").write_text(TESTS)
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
-    done = _process.run(command, env={**os.environ, **local_cluster.env}, cwd=tmp_path, timeout=300, check=False)
+    done = processes.run(command, env={**os.environ, **local_cluster.env}, cwd=tmp_path, timeout=300, check=False)
     assert (done.code, "6 passed" in done.stdout) == (0, True), done.stdout + done.stderr

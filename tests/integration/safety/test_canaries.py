@@ -12,10 +12,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.errors import ProgramUnavailable
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.reports import load, pdf
+from pytest_k8sha.rules import mutants
 from tests.beside import served
 from tests.canaries import ROOT, Canaries, filled, read
 from tests.integration.setups.conftest import lab  # noqa: F401 - a fixture
@@ -184,6 +184,6 @@ def test_the_pdf_has_no_canary(lab, outputs, canaries, tmp_path):  # noqa: F811
         pytest.skip("pdftotext, from poppler-utils, is not installed")
     (night,) = (lab.home.work / "nights" / "nights").iterdir()
     lab.home.run("report", night, "--out", tmp_path, "--pdf")
-    text = _process.run(["pdftotext", tmp_path / "report.pdf", "-"], timeout=60).stdout
+    text = processes.run(["pdftotext", tmp_path / "report.pdf", "-"], timeout=60).stdout
     assert CONTROL in text
     assert canaries.leaks(text.replace(CONTROL, "")) == {}

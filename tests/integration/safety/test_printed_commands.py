@@ -15,12 +15,12 @@ from urllib.parse import unquote
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._text import printable
-from pytest_k8sha.fix import Change
-from pytest_k8sha.providers.local.programs import Finder
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.fix import Change
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
+from pytest_k8sha.core.text import printable
 from pytest_k8sha.reports.fix_plan import Target
-from pytest_k8sha.settings import DEFAULT_KUBERNETES, Settings
 from tests.hostile_names import names
 from tests.integration.commands import Home
 
@@ -64,7 +64,7 @@ class Shell:
         self.env |= {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(folder / "cache")}
 
     def kubectl(self, *arguments, stdin=b""):
-        _process.run([self.real, *arguments], stdin=stdin, env=self.env, timeout=120)
+        processes.run([self.real, *arguments], stdin=stdin, env=self.env, timeout=120)
 
     def create(self, objects):
         manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
@@ -72,7 +72,7 @@ class Shell:
 
     def writes(self, script):
         """Returns the method and path of each request that would have changed an object."""
-        done = _process.run(["sh", "-ec", script], env=self.env, cwd=self.work, timeout=120, check=False)
+        done = processes.run(["sh", "-ec", script], env=self.env, cwd=self.work, timeout=120, check=False)
         assert (done.code, list(self.work.iterdir())) == (0, []), f"{script}\n{done.stderr[-2000:]}"
         return [(method, unquote(path)) for method, path in WRITE.findall(done.stderr)]
 

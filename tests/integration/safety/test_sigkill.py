@@ -8,10 +8,10 @@ import sys
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.pdf import BROWSERS
-from pytest_k8sha.safety.hash_chain import Record
 from tests.integration.commands import COMMAND, Home
 from tests.integration.safety.relay import relay
 
@@ -51,7 +51,7 @@ def test_a_killed_command_leaves_nothing(local_cluster, tmp_path, command):
         record.append("run.start", {"clusters": []})
     with relay(local_cluster, tmp_path, after=10_000 if marker == "stalled" else sys.maxsize, stall=True) as config:
         env = {**home.env, "KUBECONFIG": str(config)}
-        program = _process.start([*COMMAND, *arguments], log=home.log, env=env, cwd=home.work, detached=True)
+        program = processes.start([*COMMAND, *arguments], log=home.log, env=env, cwd=home.work, detached=True)
         try:
             eventually(lambda: program.code is not None or any(tmp_path.glob(marker)), what=marker, timeout=300)
             assert program.code is None, home.log.read_text()

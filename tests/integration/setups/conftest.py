@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.model import Run
 from tests.conftest import kept
 from tests.integration.commands import Home
 from tests.integration.setups.lab import Lab

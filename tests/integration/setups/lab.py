@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha import _yaml
-from pytest_k8sha.fleet.cluster import Cluster
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
 from tests.integration.commands import Home
@@ -24,11 +24,11 @@ class Lab:
 
     def apply(self, text: str) -> list[dict[str, Any]]:
         """Applies the documents of a YAML text, and returns the objects."""
-        return self.cluster.apply([obj for obj in yaml.load_all(text, _yaml.FastLoader) if obj])
+        return self.cluster.apply([obj for obj in yaml.load_all(text, yaml_io.FastLoader) if obj])
 
     def install_crds(self, system: str, *kinds: str) -> None:
         """Installs the real CRDs of a system, such as ``keda``: those of ``kinds``, or all."""
-        crds = yaml.load_all(data(f"crds/{system}.yaml").read_text(), _yaml.FastLoader)
+        crds = yaml.load_all(data(f"crds/{system}.yaml").read_text(), yaml_io.FastLoader)
         selected = [crd for crd in crds if crd and (not kinds or crd["spec"]["names"]["kind"] in kinds)]
         self.cluster.await_kinds(self.cluster.apply(selected))
 

@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from pytest_k8sha.backup.manifests.backup import Key
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.checks.system_checks import checks_by_id
-from pytest_k8sha.cluster_comparison.engines import ClusterOverride, known
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.cluster_comparison.hub import HubEngine, Placement
-from pytest_k8sha.cluster_comparison.propagation import Order
-from pytest_k8sha.errors import ApiError, NotEvaluated, TransportError
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.lint import files
-from pytest_k8sha.lint.linter import lint
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, known
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, Placement
+from pytest_k8sha.disaster_recovery.multicluster.propagation import Order
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.suites.failover.federation_sample import outage
 from pytest_k8sha.systems import argo_cd, flux, karmada, kubefed, ocm
 from tests import detection
@@ -29,8 +29,8 @@ from tests.integration.statuses import kept
 from tests.third_party import data
 
 if TYPE_CHECKING:
-    from pytest_k8sha._registry import System
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
 CRDS = {

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.errors import ApiError, WaitTimeout
-from pytest_k8sha.lint import files, fixes
-from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.core.errors import ApiError, WaitTimeout
+from pytest_k8sha.rules.lint import files, fixes
+from pytest_k8sha.rules.lint.linter import lint
 from tests.integration.setups.lab import Lab
-from tests.unit.lint.test_fixes import LABELS, QUOTA, as_yaml, budget, deployment, obj
+from tests.unit.rules.lint.test_fixes import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
 ZONE = "topology.kubernetes.io/zone"
 SPREAD = {"labelSelector": LABELS, "topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}

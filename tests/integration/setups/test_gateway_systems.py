@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import NotEvaluated, SystemAbsent
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.lint import files
-from pytest_k8sha.lint.linter import lint
-from pytest_k8sha.meshes.mesh import MeshService
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.errors import NotEvaluated, SystemAbsent
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.meshes.mesh import MeshService
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.systems import consul, external_dns, haproxy, keepalived, metallb, submariner
 from pytest_k8sha.systems.consul.service_meshes import Consul
 from pytest_k8sha.systems.haproxy import checks as haproxy_checks
@@ -26,12 +26,12 @@ from tests.integration.statuses import kept
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
     from tests.integration.setups.lab import Lab
 
 import json
 
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core.settings import bundled
 
 
 def accepted_kinds(cluster: Cluster, objects: Iterable[dict[str, Any]]) -> set[str]:

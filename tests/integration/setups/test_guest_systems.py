@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.catalogue import spec_of
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Change, Mutant
-from pytest_k8sha.checks.system_checks import CHECKS
-from pytest_k8sha.model import Finding, Verdict
+from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.rules.system_checks import CHECKS
 from pytest_k8sha.systems import cluster_api, kamaji, kcp, vcluster
 from tests import detection
 from tests.integration.statuses import kept
 
 if TYPE_CHECKING:
-    from pytest_k8sha._registry import System
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
 SYSTEMS = (kamaji.SYSTEM, kcp.SYSTEM, cluster_api.SYSTEM)

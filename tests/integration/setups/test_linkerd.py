@@ -6,18 +6,18 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.meshes.mesh import MeshService
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.meshes.mesh import MeshService
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
 from pytest_k8sha.systems.linkerd.service_meshes import Linkerd
 from tests.integration.statuses import kept
 
 if TYPE_CHECKING:
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
     from tests.integration.setups.lab import Lab
 
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")

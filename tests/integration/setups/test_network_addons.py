@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.fleet import Fleet
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Finding, Run
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.fleet import Fleet
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.model import Finding, Run
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems import calico, cilium
 from pytest_k8sha.systems.cilium.checks import check_mesh
 from tests import detection
@@ -22,7 +22,7 @@ from tests.conftest import kept
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha._registry import System
+    from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
 WITHOUT_REAL_CRD = {"TigeraStatus"}

@@ -9,15 +9,15 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.list_cache import Snapshot
-from pytest_k8sha.model import Finding, Verdict
+from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.model import Result
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import inventory, operators, references, spread
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, is_ready
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
-from pytest_k8sha.workloads import inventory, operators, references, spread
-from pytest_k8sha.workloads.model import HOST, ZONE, is_ready
 from tests.integration.setups.lab import Lab
 
 Object = dict[str, Any]

@@ -9,23 +9,23 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.chaos.engines import blocking_budgets
-from pytest_k8sha.chaos.engines.nodes import NodesEngine
-from pytest_k8sha.chaos.engines.nodes import node_fault_spec as taken
-from pytest_k8sha.chaos.experiment import Blocked, Experiment
-from pytest_k8sha.chaos.preflight import pod_target
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import traffic_thresholds
-from pytest_k8sha.service_tests.faults import WorkloadFaults
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.faults.chaos.engines import blocking_budgets
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.chaos.engines.nodes import node_fault_spec as taken
+from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment
+from pytest_k8sha.faults.chaos.preflight import pod_target
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, is_serving
 from pytest_k8sha.suites.availability import draining
-from pytest_k8sha.tenancy.quota_remedies import QuotaRemedies
-from pytest_k8sha.workloads import inventory
-from pytest_k8sha.workloads.model import HOST, ZONE, is_serving
 from tests.integration.setups.lab import Lab
 
 Object = dict[str, Any]
@@ -78,7 +78,7 @@ def test_a_drain_waits_for_a_replacement(lab: Lab, tmp_path: Path) -> None:
     protect(lab, space, {"minAvailable": 1})
     gated = {"nodeName": None, "schedulingGates": [{"name": "example.com/slow"}]}
     lab.cluster.resource("apps/v1", "ReplicaSet").patch("web", {"spec": {"template": {"spec": gated}}}, space)
-    engine, delay = NodesEngine(lab.cluster), _clock.Deadline(5)
+    engine, delay = NodesEngine(lab.cluster), clock.Deadline(5)
 
     def release() -> Any:
         for pod in pods.list(space) if delay.passed else ():
@@ -110,23 +110,23 @@ def blocked(lab: Lab) -> Object:
 
 def test_a_blocked_drain_fails_quickly(lab: Lab, blocked: Object) -> None:
     """`cluster.drain` raises an AssertionError long before its timeout, and uncordons the node."""
-    clock = _clock.Deadline(30)
+    deadline = clock.Deadline(30)
     with pytest.raises(Blocked, match="all-replicas/budget-0") as caught:
         WorkloadFaults(lab.cluster, []).drain(blocked, 120)
     assert Judge().conclude(caught.value)[0] is Verdict.FAILED
-    assert not clock.passed
+    assert not deadline.passed
     assert not lab.cluster.resource("v1", "Node").get("node-1")["spec"].get("unschedulable")
 
 
 @pytest.mark.usefixtures("blocked")
 def test_the_suite_names_each_blocking_budget(lab: Lab) -> None:
     """AVL-NOD-003 does not wait for the end of its window either."""
-    clock, judge = _clock.Deadline(30), Judge()
+    deadline, judge = clock.Deadline(30), Judge()
     lab.cluster.snapshot.forget()
     workloads = inventory.read(lab.cluster, list(BLOCKING))
     draining.judge_drain(judge, draining.drain(lab.cluster, workloads, traffic_thresholds.DEFAULTS["drain"]))
     failures = {f.subject: f.seen for f in judge.findings if f.code == "eviction-blocked"}
-    assert not clock.passed
+    assert not deadline.passed
     for case, bounds in BLOCKING.items():
         assert all(f"{case}/budget-{index}" in failures[f"Deployment {case}/web"] for index in range(len(bounds)))
 

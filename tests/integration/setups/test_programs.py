@@ -9,15 +9,15 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock, _process
-from pytest_k8sha.cluster_verbs import container_logs, sources
-from pytest_k8sha.errors import ApiError, NodesSimulated
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.providers.local.programs import Finder
-from pytest_k8sha.safety.secret_masks import Masks
-from pytest_k8sha.settings import DEFAULT_KUBERNETES, Settings
-from pytest_k8sha.tenancy import container_logs as diagnostic_logs
-from pytest_k8sha.tenancy.object_reader import Reader
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.clusters.verbs import container_logs, sources
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.errors import ApiError, NodesSimulated
+from pytest_k8sha.core.safety.secret_masks import Masks
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
+from pytest_k8sha.rules.tenancy import container_logs as diagnostic_logs
+from pytest_k8sha.rules.tenancy.object_reader import Reader
 from tests.integration.setups.lab import Lab
 
 CRD = """apiVersion: apiextensions.k8s.io/v1
@@ -83,7 +83,7 @@ def test_the_name_of_a_release(chart: Path, tmp_path: Path) -> None:
     def release(path: Path) -> str:
         return str(sources.read(path, folders=[tmp_path], namespace=lambda: "default")[-1]["metadata"]["name"])
 
-    _process.run(["helm", "package", chart, "--destination", tmp_path], timeout=60)
+    processes.run(["helm", "package", chart, "--destination", tmp_path], timeout=60)
     assert release(tmp_path / "shop-0.1.0.tgz") == release(chart) == "shop"
     assert release(chart.rename(tmp_path / "canary")) == "canary"
 
@@ -126,7 +126,7 @@ def test_no_log_is_requested_from_a_simulated_node(
 
     monkeypatch.setattr(Client, "request", recorded)
     assert "simulated" in container_logs.last_lines(lab.cluster.client, "default", [pod], "web", "main")[0]
-    reader = Reader(lab.cluster, _clock.Deadline(30), Masks())
+    reader = Reader(lab.cluster, clock.Deadline(30), Masks())
     diagnostic_logs.tell(reader, "default", [pod])
     assert "simulated" in reader.missing[0]
     with pytest.raises(NodesSimulated):

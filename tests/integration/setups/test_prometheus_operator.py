@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube import manifests
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules import mutants
 from pytest_k8sha.systems import prometheus, thanos
 from tests.unit.systems.prometheus.linting import codes, custom, rule_object
 
 if TYPE_CHECKING:
-    from pytest_k8sha._registry import System
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
 PLURALS = {"Prometheus": "prometheuses", "PrometheusRule": "prometheusrules", "ServiceMonitor": "servicemonitors"}

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.cluster_comparison import drift
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.model import Verdict, nonce
-from pytest_k8sha.providers.local.certs import Authority
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.multicluster import drift
 from pytest_k8sha.reports.model import Result
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.suites.tenancy import ingresses
-from pytest_k8sha.tenancy.models.registry import Models
-from pytest_k8sha.workloads import admission_requests
 from tests.integration.setups.lab import Lab
 
 API = "gateway.networking.k8s.io/v1"

@@ -6,22 +6,22 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Change, Mutant
-from pytest_k8sha.kube.objects import labels_of, name_of
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.systems import longhorn, rook
 from pytest_k8sha.systems.longhorn import checks as longhorn_checks
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.rook import checks as rook_checks
-from pytest_k8sha.workloads.model import ZONE
 from tests import detection
 from tests.integration.statuses import kept
 
 if TYPE_CHECKING:
-    from pytest_k8sha._registry import System
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
 CHECKS = {

@@ -9,26 +9,26 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.errors import ApiError, EnvironmentFailure
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.mutants import Mutant
+from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.suites.tenancy import admission_policies, exemptions, shared_quota
 from pytest_k8sha.systems import capsule, hnc, rancher
-from pytest_k8sha.tenancy.models.registry import Models
 from tests import detection
 from tests.integration.statuses import kept
-from tests.unit.lint.test_tenants import GOOD as LINTED
-from tests.unit.lint.test_tenants import MISTAKES
+from tests.unit.rules.lint.test_tenants import GOOD as LINTED
+from tests.unit.rules.lint.test_tenants import MISTAKES
 
 if TYPE_CHECKING:
-    from pytest_k8sha._registry import System
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
 SYSTEMS = (capsule.SYSTEM, hnc.SYSTEM)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.findings import match, of_result
 from pytest_k8sha.reports.legacy_findings import without_count
 from pytest_k8sha.reports.model import Result
-from pytest_k8sha.settings import bundled
 from tests.integration.setups.lab import Lab
 from tests.unit.compat.upgrade import UPGRADE, unpack
 

@@ -16,16 +16,16 @@ from typing import Any
 
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.kube.etcd import Etcd
-from pytest_k8sha.kube.objects import is_ready, is_terminated
-from pytest_k8sha.model import Impact
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.local.nodes import connect
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.providers.twin.store import Store
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.kube.etcd import Etcd
+from pytest_k8sha.clusters.kube.objects import is_ready, is_terminated
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.local.nodes import connect
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.twin.store import Store
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif import source_objects as build
 from tests.integration.whatif.source_objects import HOST, TIMEOUT, ZONE, Object, create, manifest
 

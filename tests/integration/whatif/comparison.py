@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.kube.list_cache import Snapshot
-from pytest_k8sha.providers.twin import reader
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.providers.twin import reader
+from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.whatif import sweep
 from pytest_k8sha.whatif.outcomes import Effect, Outcome, Scenario
 from tests.integration.whatif.random_setups import SetUp

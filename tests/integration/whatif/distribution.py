@@ -11,8 +11,8 @@ from pathlib import Path
 
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif import source_objects as build
 from tests.integration.whatif.source_objects import ZONE, create, manifest
 

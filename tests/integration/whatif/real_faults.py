@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.kube.objects import condition, is_being_deleted, is_ready, labels_of, name_of
-from pytest_k8sha.model import nonce
-from pytest_k8sha.providers.base import Faults
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, labels_of, name_of
+from pytest_k8sha.clusters.providers.base import Faults
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
 from tests.integration.whatif.random_setups import SetUp
 from tests.integration.whatif.source_objects import TIMEOUT, Object, create, manifest
 

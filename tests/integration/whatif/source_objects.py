@@ -6,10 +6,10 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.providers.local import nodes
-from pytest_k8sha.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.providers.local import nodes
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.core.wait import eventually
 
 Object = dict[str, Any]
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif.change import manifests
-from pytest_k8sha.workloads.model import HOST, ZONE
 from tests import detection
 from tests.integration.setups.conftest import lab  # noqa: F401
 

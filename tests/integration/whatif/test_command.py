@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.model import Impact
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.screen import rows
 from pytest_k8sha.reports.terminal import ROWS
-from pytest_k8sha.workloads.model import ZONE
+from pytest_k8sha.rules.workloads.model import ZONE
 from tests.integration.commands import Home
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha._process import Completed
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.processes import Completed
 
 CHECKOUT, LEDGER = "Deployment shop/checkout", "Deployment bank/ledger"
 ZONES = "AVL-WIF-001"
@@ -121,7 +121,7 @@ def test_the_effects_of_a_change_are_written_for_a_pull_request(source: Source) 
 @pytest.mark.usefixtures("sweep")
 def test_the_baseline_exceptions_and_teams_of_the_source_apply_to_a_new_twin(source: Source) -> None:
     finding = source.zone_findings("sweep.sarif")[LEDGER]["partialFingerprints"]["k8shaFinding/v1"]
-    until, exceptions = f"--until={_clock.wall() + timedelta(days=9):%Y-%m-%d}", "--exceptions=accepted.yaml"
+    until, exceptions = f"--until={clock.wall() + timedelta(days=9):%Y-%m-%d}", "--exceptions=accepted.yaml"
     source.run("accept", finding, until, "--reason=it moves", "--owner=ann", exceptions, code=0)
     source.run("nightly", ZONES, PROD, "--whatif", exceptions, "--night=1", code=1)
     source.deploy("bank", "audit")

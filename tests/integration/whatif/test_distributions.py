@@ -9,12 +9,12 @@ from collections import Counter
 
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Run
-from pytest_k8sha.providers.local.nodes import connect
-from pytest_k8sha.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.local.nodes import connect
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core.model import Run
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import cluster_dns
 from tests.conftest import kept
 from tests.integration.commands import Home

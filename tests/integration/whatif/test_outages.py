@@ -10,10 +10,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.kube.objects import is_being_deleted
-from pytest_k8sha.model import Impact
+from pytest_k8sha.clusters.kube.objects import is_being_deleted
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from tests.beside import served
 from tests.conftest import kept
@@ -96,7 +96,7 @@ class Source:
 
     def run(self, command, outage=""):
         verb, *arguments = command.replace(REGISTRY, self.registry).split()
-        done = _process.run(
+        done = processes.run(
             [*COMMAND, verb, "--cluster", "prod=context:lab", *arguments],
             env={**self.home.env, "KUBECONFIG": self.cluster.state.kubeconfig},
             cwd=self.folder / outage,

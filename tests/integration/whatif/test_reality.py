@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety.journal import Journal
 from tests.integration.local_clusters import client_of, make, provider_in
 from tests.integration.whatif import comparison, random_setups, source_objects
 from tests.integration.whatif.real_faults import LiveSetUp

@@ -13,23 +13,24 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import _process, reports
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.judge import Judge
+from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.patches import merge
-from pytest_k8sha.model import Impact, Run, Verdict, nonce
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.patches import merge
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Impact, Run, Verdict, nonce
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.model import ReportModel
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.restarts import pod_security
+from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE
 from pytest_k8sha.suites.availability import restarts
-from pytest_k8sha.workloads import inventory
-from pytest_k8sha.workloads.restarts import pod_security
-from pytest_k8sha.workloads.restarts.admission import ENFORCE
 from tests import detection, image_registry
 from tests.integration.commands import Home
 from tests.integration.local_clusters import make, provider_in
@@ -208,7 +209,7 @@ def test_a_computed_denial_is_shown_only_by_the_command_of_the_remedy(site: Site
         "HOME": str(site.base),
         "KUBECONFIG": str(site.cluster.state.kubeconfig),
     }
-    done = _process.run(["sh", "-c", finding.remedy.split("`")[1]], env=env, timeout=120, check=False)
+    done = processes.run(["sh", "-c", finding.remedy.split("`")[1]], env=env, timeout=120, check=False)
     assert "canary-quoting" in done.stderr
 
 

@@ -7,14 +7,14 @@ from contextlib import closing
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif import findings, verdicts
 from pytest_k8sha.whatif.outcomes import Scenario
 from pytest_k8sha.whatif.sweep import Sweep, rehearse
-from pytest_k8sha.workloads.model import HOST, ZONE
 
 READY = [{"type": "Ready", "status": "True"}]
 SNAPSHOT = ClusterSnapshot("source", "v1.34.3", "2026-01-01T00:00:00Z", {"secrets": []})

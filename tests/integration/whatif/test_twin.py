@@ -14,19 +14,19 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, StartFailed
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.list_cache import Snapshot
-from pytest_k8sha.kube.objects import is_ready, name_of
-from pytest_k8sha.model import Impact, Run
-from pytest_k8sha.providers.local.commands import APISERVER, CONTROLLER_MANAGER, KWOK, SCHEDULER
-from pytest_k8sha.providers.local.options import LocalOptions
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.providers.twin import comparison, control_plane, provider, reader, snapshot_file
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, KWOK, SCHEDULER
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.providers.twin import comparison, control_plane, provider, reader, snapshot_file
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
+from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.wait import eventually
 from tests.integration.commands import PATIENCE, Home
 
 wait = partial(eventually, timeout=180)
@@ -243,7 +243,7 @@ def test_a_pytest_test_gets_the_twin_of_a_file_as_its_cluster(file, tmp_path):
     home = Home(tmp_path)
     (home.work / "test_user.py").write_text(USER_TEST)
     command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin,snapshot={file},node-grace=10"]
-    done = _process.run([*command, "--k8sha-record=out"], timeout=PATIENCE, env=home.env, cwd=home.work, check=False)
+    done = processes.run([*command, "--k8sha-record=out"], timeout=PATIENCE, env=home.env, cwd=home.work, check=False)
     assert done.code == 0, done.stdout + done.stderr
     assert not leaks(home.base)
     assert not home.processes()
@@ -254,7 +254,7 @@ def test_a_killed_pytest_leaves_no_process_and_recover_removes_its_twin(home, tm
     user = Home(tmp_path)
     (user.work / "test_user.py").write_text(WAITING_TEST)
     command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin:prod,kubeconfig={home.work / 'config'}"]
-    program = _process.start(command, log=user.log, env=user.env, cwd=user.work, detached=True)
+    program = processes.start(command, log=user.log, env=user.env, cwd=user.work, detached=True)
     try:
         eventually(lambda: (user.work / "started").exists() or program.code is not None, timeout=PATIENCE)
         running = " ".join(user.processes())
@@ -265,7 +265,7 @@ def test_a_killed_pytest_leaves_no_process_and_recover_removes_its_twin(home, tm
         if program.code is None:
             os.kill(program.pid, signal.SIGKILL)
     wait(lambda: program.code is not None)
-    wait(user.processes, accept=lambda processes: not processes)
+    wait(user.processes, accept=lambda started: not started)
     assert list(user.state.glob("runs/*/clusters/copy"))
     recovered = user.run("recover")
     assert recovered.code == 0, recovered.stdout + recovered.stderr

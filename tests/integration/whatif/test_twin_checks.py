@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha._process import ProcessId
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.model import LABEL_OWNER, LABEL_RUN, Run, nonce
-from pytest_k8sha.settings import bundled
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.models.registry import Models
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, nonce
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.models.registry import Models
 from tests.integration.local_clusters import make, provider_in
 from tests.integration.test_production import LEAK, SKIP, Production
 

@@ -10,11 +10,11 @@ import pytest
 import yaml
 
 from pytest_k8sha import reports
-from pytest_k8sha.kube.objects import group_of, is_ready, name_of
-from pytest_k8sha.providers.local.options import LocalOptions
-from pytest_k8sha.providers.twin import control_plane, provider, snapshot_file
-from pytest_k8sha.safety.journal import Journal
-from pytest_k8sha.settings import DEFAULT_KUBERNETES
+from pytest_k8sha.clusters.kube.objects import group_of, is_ready, name_of
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.twin import control_plane, provider, snapshot_file
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 from tests import third_party
 from tests.integration.commands import Home
 from tests.integration.whatif.test_twin import SPEC, leaks, opened, wait

@@ -16,14 +16,14 @@ from pathlib import Path
 import psutil
 import pytest
 
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.kube.list_cache import Snapshot
-from pytest_k8sha.kube.objects import condition
-from pytest_k8sha.providers.local import nodes
-from pytest_k8sha.providers.local.provider import LocalProvider
-from pytest_k8sha.providers.twin import control_plane, provider, reader
-from pytest_k8sha.safety.journal import Journal
+from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.providers.local import nodes
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.twin import control_plane, provider, reader
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.wait import eventually
 
 wait = partial(eventually, timeout=180)
 ROUTES = ("webhook-url", "webhook-service", "conversion", "aggregation", "kubelet")

@@ -7,7 +7,7 @@ import urllib.request
 
 import pytest
 
-from pytest_k8sha import _clock
+from pytest_k8sha.core import clock
 
 
 def test_an_update_that_stops_all_pods_loses_requests(cluster, apply):
@@ -29,7 +29,7 @@ def test_a_service_that_selects_no_pod_loses_requests(cluster, apply):
     services = cluster.resource("v1", "Service")
     with cluster.traffic("service/shop") as users:
         services.patch("shop", {"spec": {"selector": {"app": "shpo"}}}, cluster.namespace)
-        _clock.pause(4)
+        clock.pause(4)
         services.patch("shop", {"spec": {"selector": {"app": "shop"}}}, cluster.namespace)
     assert users.failed > 0
     assert [service["metadata"]["name"] for service in services.list(cluster.namespace)] == ["shop"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 
 
 def test_pods_of_connected_clusters_reach_each_other(fleet):

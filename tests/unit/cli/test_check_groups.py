@@ -3,8 +3,8 @@
 import pytest
 
 from pytest_k8sha.cli.run import select
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.fleet.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.core.errors import UsageError
 
 
 def test_a_group_runs_in_the_order_of_its_suite():

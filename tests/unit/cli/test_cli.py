@@ -13,14 +13,14 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
-from pytest_k8sha import _process
 from pytest_k8sha.cli.app import COMMANDS, app
 from pytest_k8sha.cli.catalog import mutants
 from pytest_k8sha.cli.run import INI, QUIET, exit_code, select
 from pytest_k8sha.cli.schema import KINDS, of
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.safety.hash_chain import Record
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.core.settings import bundled
 
 ROOT = Path(__file__).parents[3]
 HEAVY = ("kubernetes", "yaml", "pydantic", "jinja2", "rich", "cryptography", "psutil", "pytest", "urllib3", "filelock")
@@ -52,7 +52,7 @@ def test_nothing_heavy_is_imported_to_answer_at_once() -> None:
         "    try:\n        main()\n    except SystemExit:\n        pass\n"
         f"    print('HEAVY', words, sorted(set({HEAVY!r}) & set(sys.modules)))\n"
     )
-    done = _process.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
+    done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
     told = [line for line in done.stdout.splitlines() if line.startswith("HEAVY")]
     assert told == [f"HEAVY {words} []" for words in asked], done.stdout
 
@@ -67,7 +67,7 @@ def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
         f"done = pytest.main({argv!r})\n"
         "print('LEFT', int(done), 'hypothesis' in sys.modules, gc.get_freeze_count() > 10_000)\n"
     )
-    done = _process.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
+    done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
     assert "LEFT 0 False True" in done.stdout, done.stdout + done.stderr
 
 
@@ -230,7 +230,7 @@ def test_a_mistake_of_the_command_itself_is_told_as_one(monkeypatch: pytest.Monk
     def broken(*_: Any) -> None:
         raise ZeroDivisionError("oh")
 
-    monkeypatch.setattr("pytest_k8sha.settings.Settings.from_environment", broken)
+    monkeypatch.setattr("pytest_k8sha.core.settings.Settings.from_environment", broken)
     done = invoke("status")
     assert done.exit_code == 3
     assert "bug in k8sha: ZeroDivisionError: oh" in done.output
@@ -381,8 +381,8 @@ def test_a_ctrl_c_before_the_first_result_is_told_from_a_collection_error() -> N
 
 def test_a_cluster_that_a_run_uses_is_not_ended_by_the_way(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Without a terminal that could be asked, `down` names the run and wants --force."""
-    from pytest_k8sha.fleet.run import RunFolder
-    from pytest_k8sha.settings import Settings
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.core.settings import Settings
 
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path))
     settings = Settings.from_environment()

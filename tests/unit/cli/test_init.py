@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha import _process
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.repository import Repository
+from pytest_k8sha.core import processes
 
 TEST = Path("tests/cluster/test_on_kubernetes.py")
 PACKAGE = ("--package", "git+https://example.com/pytest-k8sha@v1")
@@ -168,7 +168,7 @@ def test_other_runs_leave_the_tests_out() -> None:
 
     def collected(*words: str) -> str:
         argv = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-p", "no:cacheprovider", *words]
-        return _process.run(argv, timeout=60, check=False).stdout
+        return processes.run(argv, timeout=60, check=False).stdout
 
     assert "test_on_kubernetes.py::test_the_service_starts[dev]" in collected("tests/cluster")
     Path("pytest.ini").write_text("[pytest]\n")

@@ -11,11 +11,11 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import _process
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.fix import Change, Fix
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports.exceptions import read
-from pytest_k8sha.safety.hash_chain import Record
 from tests.unit.reports.test_model import result
 
 CAUSE = "failed-app-rep-001"
@@ -88,7 +88,7 @@ def run_shell(script: Path, uid: str = "") -> tuple[int, list[str]]:
     kubectl.chmod(0o755)
     calls.write_text("")
     env = {"PATH": f"{kubectl.parent}:{os.environ['PATH']}", "CALLS": str(calls), "CLUSTER_UID": uid}
-    return _process.run(["sh", script], timeout=60, env=env, check=False).code, calls.read_text().splitlines()
+    return processes.run(["sh", script], timeout=60, env=env, check=False).code, calls.read_text().splitlines()
 
 
 @pytest.mark.parametrize(

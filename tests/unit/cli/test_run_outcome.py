@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.cli.run_outcome import Outcome, last_whole
+from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.exceptions import Rule
-from pytest_k8sha.safety.hash_chain import Record
 from tests.unit.reports.test_exceptions import RULE
 from tests.unit.reports.test_findings import NEW, WEB, failed
 from tests.unit.reports.test_model import result

@@ -17,7 +17,9 @@ CLUSTER = "--cluster=prod=local"
 def argv(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
     """The command line of pytest, which is not started."""
     arguments: list[str] = []
-    monkeypatch.setattr("pytest_k8sha._process.interactive", lambda argv, **_: arguments.extend(argv) or (0, False))
+    monkeypatch.setattr(
+        "pytest_k8sha.core.processes.interactive", lambda argv, **_: arguments.extend(argv) or (0, False)
+    )
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
     monkeypatch.chdir(tmp_path)
     Path("good.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: b}}")

@@ -12,16 +12,16 @@ if TYPE_CHECKING:
 
 def readers() -> dict[str, Callable[[Path], Any]]:
     """How each file of `stored/plans` is read."""
-    from pytest_k8sha.backup import plan as restore
-    from pytest_k8sha.chaos import files
-    from pytest_k8sha.checks import mutants
-    from pytest_k8sha.cluster_comparison import federation
-    from pytest_k8sha.continuity import bia
-    from pytest_k8sha.failover import plan as failover
-    from pytest_k8sha.fleet import spec
-    from pytest_k8sha.providers.registry import Registry
-    from pytest_k8sha.tenancy import mapping, prices
-    from pytest_k8sha.tenancy.models.registry import Models
+    from pytest_k8sha.clusters import spec
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.disaster_recovery.backup import plan as restore
+    from pytest_k8sha.disaster_recovery.continuity import bia
+    from pytest_k8sha.disaster_recovery.failover import plan as failover
+    from pytest_k8sha.disaster_recovery.multicluster import federation
+    from pytest_k8sha.faults.chaos import files
+    from pytest_k8sha.rules import mutants
+    from pytest_k8sha.rules.tenancy import mapping, prices
+    from pytest_k8sha.rules.tenancy.models.registry import Models
 
     return {
         "fleet.yaml": lambda path: spec.from_file(path, Registry(), Models()),

@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha import _process
-from pytest_k8sha._moved import PACKAGE, keep_earlier_names
-from pytest_k8sha._moved.parameters import PARAMETERS
+from pytest_k8sha._compat import PACKAGE
+from pytest_k8sha._compat.parameters import PARAMETERS
 from pytest_k8sha.errors import Inconclusive, ProgramUnavailable
 from pytest_k8sha.model import Verdict
 from tests.unit.compat.surface import resolve
@@ -25,22 +25,19 @@ def earlier(path):
 
 
 def test_a_renamed_parameter_has_both_names():
-    """Giving both is an error, and applying the tables again changes nothing."""
+    """Giving both is an error, and both paths of the module give the same function."""
     plural = earlier("reports.words:plural")
     assert plural(2, one="pod") == plural(2, singular="pod") == plural(2, "pod") == "2 pods"
     with pytest.raises(TypeError):
         plural(2, one="pod", singular="node")
-    keep_earlier_names(plural.__module__)
-    assert earlier("reports.words:plural") is plural
+    assert earlier("reports.labels:plural") is plural
     assert "no such file" in str(earlier("kube.talk:Ended")("cat", 1, said="no such file"))
 
 
 @pytest.mark.parametrize("module", PARAMETERS)
 def test_each_entry_of_the_table_names_a_function(module):
     """An entry whose function is gone fails here, and not in a user's program."""
-    resolve(PACKAGE + module)
-    keep_earlier_names(PACKAGE + module)
-    assert vars(resolve(PACKAGE + module))["_has_earlier_members"]
+    assert vars(resolve(PACKAGE + module))["_has_earlier_names"]
 
 
 def test_renamed_members_do_what_they_did():

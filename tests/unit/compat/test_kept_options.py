@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.fleet.provisioner import _same_options
-from pytest_k8sha.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.provisioner import _same_options
 
 STORED = json.loads((Path(__file__).parent / "stored/state/fleets/east/cluster.json").read_text())["options"]
 

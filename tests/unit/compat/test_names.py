@@ -1,18 +1,14 @@
 """Every name without an underscore, in every module of an earlier release, can be used as it was then.
 
-After you move or rename something, add it to the table in `pytest_k8sha/_moved/`: `modules.py` for a module, `names.py`
-for a function, class or constant, `members.py` for a method or attribute, and `parameters.py` for a parameter.
+After you move or rename something, add it to the table in `pytest_k8sha/_compat/`: `modules.py` for a module,
+`names.py` for a function, class or constant, `members.py` for a member, and `parameters.py` for a parameter.
 """
 
 import inspect
 from dataclasses import dataclass
-from importlib import import_module
 
 import pytest
 
-from pytest_k8sha._moved import MODULES, PACKAGE
-from pytest_k8sha._moved.members import MEMBERS
-from pytest_k8sha._moved.parameters import PARAMETERS
 from tests.unit.compat import surface
 from tests.unit.compat.test_surface import holds, missing, narrowed
 
@@ -36,20 +32,20 @@ and in the position of the latest release. Add new fields at the end."""
 PLACEHOLDER = ["*args", "**kwargs"]
 """What `inspect` reports for a subclass of a protocol without a constructor, until it is first instantiated."""
 
-DELEGATES = {"JournalledFaults": "pytest_k8sha.providers.base:Faults"}
+DELEGATES = {"JournalledFaults": "pytest_k8sha.clusters.providers.base:Faults"}
 """Classes whose `__getattr__` passes on the methods of a protocol."""
 
 OPTIONAL = {"RunningTest.check": "only a method of `Cluster` that came later passes `optional`"}
 """Members that a protocol of plugins got or changed later, as ``CLASS.member``, and why a plugin without them works."""
 
 
-def refused(old, function, name, *, bound, tables):
-    """Why calls with the old parameters fail. With ``tables``, what `pytest_k8sha._moved` added counts."""
+def refused(old, function, name, *, bound):
+    """Why calls with the old parameters fail. What `pytest_k8sha._compat` added counts."""
     called = function.__init__ if inspect.isclass(function) else function
-    if tables and (renamed := getattr(called, "earlier_parameters", None)):
+    if renamed := getattr(called, "earlier_parameters", None):
         old = [renamed.get(word, word) + "".join(rest) for word, *rest in (text.partition("=") for text in old)]
     new = surface.parameters(function, bound=bound)
-    if tables and (earlier := getattr(called, "earlier_call", None)):
+    if earlier := getattr(called, "earlier_call", None):
         accepted = surface.parameters(earlier)[2:]
         if [text.partition("=")[0] for text in old] == [text.partition("=")[0] for text in accepted if text != "*"]:
             return []
@@ -66,7 +62,7 @@ def refused(old, function, name, *, bound, tables):
     return list(narrowed(old, new))
 
 
-def differences(old, value, *, tables=True):
+def differences(old, value):
     """What a program that used the old description meets with the current value."""
     name = getattr(value, "__name__", "")
     if "type" in old and surface.describe(value).get("type") != old["type"]:
@@ -74,7 +70,7 @@ def differences(old, value, *, tables=True):
     if "parameters" in old and not callable(value):
         yield "cannot be called"
     elif old.get("parameters", PLACEHOLDER) != PLACEHOLDER:
-        yield from refused(old["parameters"], value, name, bound=False, tables=tables)
+        yield from refused(old["parameters"], value, name, bound=False)
     if not old.keys() & {"attributes", "class_attributes", "methods", "bases"}:
         return
     if not inspect.isclass(value):
@@ -97,7 +93,7 @@ def differences(old, value, *, tables=True):
             continue
         function = getattr(static, "__func__", static)
         bound = not isinstance(static, staticmethod)
-        yield from (f"{word}(): {why}" for why in refused(parameters, function, word, bound=bound, tables=tables))
+        yield from (f"{word}(): {why}" for why in refused(parameters, function, word, bound=bound))
     yield from (f"is no {base}" for base in old.get("bases", ()) if not issubclass(value, surface.resolve(base)))
 
 
@@ -112,28 +108,6 @@ def test_names_import_and_take_what_they_took(promised):
                 yield from (f"{path}: {why}" for why in differences(old, surface.resolve(path)))
 
     holds(broken())
-
-
-def test_no_name_depends_on_an_earlier_import(promised):
-    """A module that has not moved applies the tables itself. Otherwise its earlier names would work only after another
-    test has imported it under an alias."""
-    needed = {PACKAGE + name for name in MEMBERS}
-    for path, old in promised["names"].items():
-        module, _, name = path.partition(":")
-        if not name or module.removeprefix(PACKAGE) in MODULES or missing(path):
-            continue
-        scope = vars(import_module(module))
-        if name not in scope and "keep_earlier_names" not in getattr(scope["__getattr__"], "__qualname__", ""):
-            continue
-        if name not in scope or (
-            module.removeprefix(PACKAGE) in PARAMETERS and any(differences(old, scope[name], tables=False))
-        ):
-            needed.add(module)
-    holds(
-        f"{module} must end with keep_earlier_names(__name__)"
-        for module in sorted(needed)
-        if "keep_earlier_names" not in vars(import_module(module))
-    )
 
 
 def test_plugins_fulfil_the_protocols(promised):
@@ -157,12 +131,12 @@ def test_plugins_fulfil_the_protocols(promised):
 
 
 class _Error(ValueError):
-    __module__ = "pytest_k8sha.errors"
+    __module__ = "pytest_k8sha.core.errors"
 
 
 @dataclass
 class _Job:
-    __module__ = "pytest_k8sha.errors"
+    __module__ = "pytest_k8sha.core.errors"
     name: str
 
     def run(self, timeout=3): ...

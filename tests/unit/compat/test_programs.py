@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.safety import hash_chain as chain
+from pytest_k8sha.core.safety import hash_chain as chain
 from tests.child import LIGHT
 
 if TYPE_CHECKING:

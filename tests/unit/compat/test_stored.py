@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha import _process
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import processes
 from tests.unit.compat.plans import plain, readers
 
 if TYPE_CHECKING:
@@ -107,8 +107,8 @@ def test_a_supervisor_of_that_version_is_found_and_ended(state: Path) -> None:
     place = state / "fleets" / "east"
     (place / "cluster.json").unlink()
     sleep = "import signal; signal.sigwait([signal.SIGTERM])"
-    words = ["-m", "pytest_k8sha.providers.local.supervisor", place / "plan.json"]
-    program = _process.start([sys.executable, "-c", sleep, *words], die_with_parent=True)
+    words = ["-m", "pytest_k8sha.clusters.providers.local.supervisor", place / "plan.json"]
+    program = processes.start([sys.executable, "-c", sleep, *words], die_with_parent=True)
     try:
         removed = [name for run in asked("recover")["runs"] for name in run["removed"]]
         assert "cluster east, which `k8sha up` did not finish" in removed
@@ -127,7 +127,7 @@ def test_plans_say_what_they_said(name: str) -> None:
 
 def test_a_backup_of_manifests_is_read() -> None:
     """Every object of it, by the sums that its own description names."""
-    from pytest_k8sha.backup.manifests.backup import read
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import read
 
     backup = read(STORED / "backup")
     assert sorted(str(key) for key in backup.objects) == ANSWERS["backup"]

@@ -226,8 +226,8 @@ def _covers(wide: Mapping[str, Any], value: Mapping[str, Any]) -> bool:
 
 def test_checks_keep_their_ids(promised: Any) -> None:
     """Every check has its id and is in its suite."""
-    from pytest_k8sha.checks.catalogue import Catalogue
-    from pytest_k8sha.settings import bundled
+    from pytest_k8sha.core.settings import bundled
+    from pytest_k8sha.rules.catalogue import Catalogue
 
     now = {id_: spec.suite for id_, spec in Catalogue.of([bundled("suites")]).checks.items()}
     holds(
@@ -239,7 +239,7 @@ def test_checks_keep_their_ids(promised: Any) -> None:
 
 def test_environment_variables_are_read(promised: Any) -> None:
     """Each variable that the options page names is among those that are read."""
-    from pytest_k8sha.settings import ENVIRONMENT
+    from pytest_k8sha.core.settings import ENVIRONMENT
 
     holds(f"{name} is not read" for name in promised["environment"] if name not in ENVIRONMENT)
 

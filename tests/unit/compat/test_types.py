@@ -1,4 +1,4 @@
-"""Type checkers follow the old import paths that the manual of version 0.1.0 showed."""
+"""Type checkers follow the old import paths that the manual of an earlier release showed."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha import _process
-from pytest_k8sha._moved import MODULES, PACKAGE
+from pytest_k8sha._compat import PACKAGE, current_name
 
 STUBS = Path(__file__).parents[3] / "pytest_k8sha-stubs"
 
@@ -20,6 +20,9 @@ from pytest_k8sha.chaos.experiment import Experiment
 from pytest_k8sha.chaos.mesh import build
 from pytest_k8sha.chaos.order import order
 from pytest_k8sha.chaos.serving.gates import Finder
+from pytest_k8sha.errors import ApiError
+from pytest_k8sha.kube import kubeconfig, manifests
+from pytest_k8sha.model import Impact, Run
 from pytest_k8sha.failover.engines import FederationEngine
 from pytest_k8sha.probes.interval import Interval
 from pytest_k8sha.recovery.ledger import Ledger
@@ -49,4 +52,4 @@ def test_mypy_accepts_the_imports_of_the_manual(tmp_path: Path) -> None:
 def test_a_stub_names_the_module_that_is_imported(stub: Path) -> None:
     """What a type checker reads is what the program gets when it runs."""
     old = ".".join(stub.relative_to(STUBS).with_suffix("").parts)
-    assert target(stub) == PACKAGE + MODULES[old]
+    assert target(stub) == PACKAGE + current_name(old.removesuffix(".__init__"))

@@ -6,7 +6,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.kube.kubeconfig import Context
+from pytest_k8sha.clusters.kube.kubeconfig import Context
 
 ROUNDS = 5
 CONFIG = {

@@ -9,7 +9,11 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha.continuity.drill_record import Cause, Diagnosis
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
 from pytest_k8sha.drills.clients import Source
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.database_causes import DatabaseSearch
@@ -18,14 +22,10 @@ from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.drills.outage_watcher import Capture, OutageWatcher
 from pytest_k8sha.drills.spec import DrillSpec
 from pytest_k8sha.drills.workload_causes import Namespace, Nodes, find
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.failover.mechanisms.base import Status
-from pytest_k8sha.model import Impact
-from pytest_k8sha.probes.objective import Clause
-from pytest_k8sha.probes.outage import Fault
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.safety.redact import Redactor
-from tests.unit.databases.fakes import Member, World, primary, replica
+from pytest_k8sha.faults.probes.objective import Clause
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from tests.unit.disaster_recovery.databases.fakes import Member, World, primary, replica
 
 Object = dict[str, Any]
 NOW = datetime(2026, 3, 10, 9, tzinfo=UTC)

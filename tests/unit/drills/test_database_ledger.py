@@ -8,14 +8,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import _clock
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_causes import DatabaseSearch, no_primary
 from pytest_k8sha.drills.database_ledger import DatabaseStore, LeaderStore
 from pytest_k8sha.drills.spec import Ledger
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.writes import Outcome
-from tests.unit.databases.fakes import World, primary, replica
+from pytest_k8sha.faults.probes.writes import Outcome
+from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 
 
 @pytest.fixture
@@ -100,8 +100,8 @@ def test_a_slow_search_does_not_delay_the_diagnosis_and_the_next_one_gets_its_re
         return world.discover()
 
     search = DatabaseSearch(SimpleNamespace(databases=databases))
-    first = search.poll("east", ["shop"], _clock.Deadline(0))
+    first = search.poll("east", ["shop"], clock.Deadline(0))
     assert (first.causes, first.unread) == ([], ["databases: their members have not responded yet"])
     release.set()
-    assert [cause.reason for cause in search.poll("east", ["shop"], _clock.Deadline(30)).causes] == ["NoPrimary"]
+    assert [cause.reason for cause in search.poll("east", ["shop"], clock.Deadline(30)).causes] == ["NoPrimary"]
     assert searches == [True]

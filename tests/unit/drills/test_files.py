@@ -12,9 +12,9 @@ from click.testing import CliRunner
 from pytest_k8sha.cli import schema
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.drill_new import SCENARIOS
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills import files
-from pytest_k8sha.errors import FileProblems
-from pytest_k8sha.settings import bundled
 from tests.drill_files import drill_file
 
 BIA = bundled("fixtures", "continuity", "bia.yaml")

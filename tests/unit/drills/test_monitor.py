@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.abort import Abort
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.clients import Source, Writes
 from pytest_k8sha.drills.monitor import Monitor
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import writes
-from pytest_k8sha.probes.ledger import Ledger
-from pytest_k8sha.probes.objective import Clause
-from pytest_k8sha.probes.outage import Fault
-from pytest_k8sha.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.chaos.abort import Abort
+from pytest_k8sha.faults.probes import writes
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.objective import Clause
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -66,9 +66,9 @@ def test_partial_outage_is_not_up() -> None:
 def test_silent_probe_aborts(monkeypatch: pytest.MonkeyPatch) -> None:
     """An abort condition without fresh data ends the drill."""
     measured, abort = monitor(lambda _: False), Abort.parse("downtime > 5s")
-    monkeypatch.setattr(_clock, "now", lambda: 100.0)
+    monkeypatch.setattr(clock, "now", lambda: 100.0)
     assert not measured.abort_reason(abort)
-    monkeypatch.setattr(_clock, "now", lambda: 200.0)
+    monkeypatch.setattr(clock, "now", lambda: 200.0)
     assert "no data" in measured.abort_reason(abort)
 
 
@@ -87,7 +87,7 @@ class Store:
 @pytest.mark.parametrize(("lost", "verdict"), [(None, Verdict.PASSED), (0, Verdict.FAILED), (2, Verdict.FAILED)])
 def test_one_lost_write_misses_an_rpo_of_zero(tmp_path: Path, lost: int | None, verdict: Verdict) -> None:
     """Also when it was acknowledged after the fault, and a later comparison finds nothing new."""
-    ledger, store, fault = Ledger.open(tmp_path / "ledger"), Store(), Fault("fault", _clock.now())
+    ledger, store, fault = Ledger.open(tmp_path / "ledger"), Store(), Fault("fault", clock.now())
     for _ in range(3):
         with ledger.write() as attempt:
             attempt.outcome = store.write(attempt.seq, attempt.payload)

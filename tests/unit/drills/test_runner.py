@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha._wait import eventually
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.continuity import drill_record
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import files, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.errors import EnvironmentFailure
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.settings import bundled
 from tests.drill_files import drill_file
 from tests.webhook import webhook
 

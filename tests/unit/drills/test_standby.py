@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.failover.plan import Member
 from pytest_k8sha.drills import files, standby
-from pytest_k8sha.errors import FileProblems
-from pytest_k8sha.failover.plan import Member
-from pytest_k8sha.model import Verdict
 from tests.drill_files import drill_file
 from tests.webhook import webhook
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import files, workflows
 from pytest_k8sha.drills.workflow_engines import WorkflowStatus
-from pytest_k8sha.errors import FileProblems
-from pytest_k8sha.model import Verdict
 from pytest_k8sha.systems.argo_workflows import SYSTEM
 from tests.drill_files import drill_file
 

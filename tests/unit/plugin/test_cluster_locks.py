@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.model import Impact
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.plugin.cluster_locks import ClusterLocks, turn
 from pytest_k8sha.plugin.item_state import CASE, Case, Needs
 
@@ -41,7 +41,7 @@ def test_a_disrupting_test_runs_alone(tmp_path: Path) -> None:
                 inside.append(name)
                 if alone:
                     seen.append(list(inside))
-            _clock.pause(0.01)
+            clock.pause(0.01)
             with lock:
                 if alone:
                     seen.append(list(inside))

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import NotEvaluated
+from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.plugin import inline_checks
+from pytest_k8sha.rules.judge import Judge
 
 
 def observe(monkeypatch, results, timeout, missing=()):

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.outage import Outage
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.outage import Outage
 from pytest_k8sha.reports.availability import DRAWN, section
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.html import render

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.exceptions import Rule, apply, rule_for
 from pytest_k8sha.reports.findings import History, offenders
 from pytest_k8sha.reports.model import ReportModel
+from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from tests.unit.reports.test_findings import WEB, failed, model_of
 from tests.unit.reports.test_model import result
 

@@ -7,20 +7,20 @@ from uuid import uuid4
 
 import pytest
 
-from pytest_k8sha.evidence import oscal
-from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.reports import as_json, controls, exports, html, summary
 from pytest_k8sha.reports.compare import compare
+from pytest_k8sha.reports.evidence import oscal
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.merge import merge
+from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.reports.terminal import Overview
 from tests.unit.cli.test_problem_commands import failure, finding
 from tests.unit.reports.test_model import record_of, result
 
 if TYPE_CHECKING:
-    from pytest_k8sha.safety.hash_chain import RecordFile
+    from pytest_k8sha.core.safety.hash_chain import RecordFile
 
 WEB = "Deployment shop/web-0123456789"
 FAILURE = failure("AVL-ZON-001", finding(WEB, "single-zone"))

@@ -9,9 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.continuity.drill_record import Cause, Diagnosis, Objective, Step, load
-from pytest_k8sha.errors import FileProblems
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis, Objective, Step, load
 from pytest_k8sha.reports import controls, drill
 from tests.unit.drill_sample import DIAGNOSIS, write_drill
 

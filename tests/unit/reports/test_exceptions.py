@@ -16,7 +16,8 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.schema import of
-from pytest_k8sha.errors import FileProblems
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports import as_json
 from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply, read, rule_for
 from pytest_k8sha.reports.exceptions_file import add
@@ -25,7 +26,6 @@ from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.labels import headline
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.summary import accepted, lines
-from pytest_k8sha.safety.hash_chain import Record
 from tests.unit.reports.test_findings import NEW, NO_BUDGET, WEB, failed, model_of
 from tests.unit.reports.test_model import result
 

@@ -13,18 +13,19 @@ from unittest.mock import patch
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha import _clock, _process, reports
-from pytest_k8sha.checks.catalogue import Catalogue
+from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.continuity import drill_record
-from pytest_k8sha.continuity.drill_record import End, Event, Objective, Plan, Step
-from pytest_k8sha.model import Impact, Verdict
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.safety.hash_chain import Record
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.disaster_recovery.continuity.drill_record import End, Event, Objective, Plan, Step
 from pytest_k8sha.reports.fault_table import commands, trials
 from pytest_k8sha.reports.fault_table.table import fault_table
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
-from pytest_k8sha.safety.hash_chain import Record
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.rules.catalogue import Catalogue
 from tests.unit.history_sample import CART, DB, IMAGE, START, WEB, Data, checks, finding, night, result, write
 
 if TYPE_CHECKING:
@@ -166,7 +167,7 @@ def drill(title: str, target: str, *, verdict: str = "passed", felt: bool = True
         *([Event(kind="service back", time=time, text="3 s after Fault")] if felt else []),
         End(status="completed", verdict=Verdict(verdict)),
     ]
-    with patch.object(_clock, "wall", return_value=time), Record(folder / "record.jsonl", "r") as record:
+    with patch.object(clock, "wall", return_value=time), Record(folder / "record.jsonl", "r") as record:
         record.append("run.start", {"clusters": ["prod"]})
         for entry in entries:
             drill_record.append(record, "drill-1", entry)
@@ -216,7 +217,7 @@ def test_the_trials_and_their_requirements_are_those_of_the_catalogue(catalogue:
 def test_each_command_is_accepted_and_selects_its_checks(catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch) -> None:
     """The command line is validated in full. Only pytest is not started."""
     started: list[list[str]] = []
-    monkeypatch.setattr(_process, "interactive", lambda argv, **_: (started.append(argv), (0, False))[1])
+    monkeypatch.setattr(processes, "interactive", lambda argv, **_: (started.append(argv), (0, False))[1])
     monkeypatch.setattr(Catalogue, "of", lambda _: catalogue)
     night(ROOT, 0.1, checks(workloads=[WEB]), name="dev", uid="uid-2", made=True, provider="local", run={"argv": []})
     night(ROOT, 0.2, checks(workloads=[WEB]), name="far", uid="uid-3", run={"argv": ["--k8sha-fleet=/t/fleet.json"]})

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha.cluster_comparison.cluster_status import ClusterStatus
-from pytest_k8sha.cluster_comparison.overview import Overview, remarks
-from pytest_k8sha.cluster_comparison.table import COLUMNS, rights, rows
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
+from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, remarks
+from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, rights, rows
 from pytest_k8sha.reports.fleet import fleet
 from pytest_k8sha.reports.merge import merge
 from tests.unit.reports.test_tables import page, record, words

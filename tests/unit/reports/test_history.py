@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha import _clock
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import clock
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
 from tests.unit.history_sample import (
@@ -45,7 +45,7 @@ STORE = Path("k8sha-records")
 @pytest.fixture(autouse=True)
 def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(_clock, "wall", lambda: START + timedelta(days=10))
+    monkeypatch.setattr(clock, "wall", lambda: START + timedelta(days=10))
 
 
 def history(folder: Path = STORE) -> History:

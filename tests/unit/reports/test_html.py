@@ -18,12 +18,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha import reports
-from pytest_k8sha.errors import EnvironmentFailure
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile
 from pytest_k8sha.reports import summary
 from pytest_k8sha.reports.html import render, render_summary, write
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.problems import problems, todo_list
-from pytest_k8sha.safety.hash_chain import Line, Record, RecordFile
 from tests.thorough import examples
 
 VOID = {"meta", "br", "hr", "input", "link", "img"}

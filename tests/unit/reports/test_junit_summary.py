@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from markdown_it import MarkdownIt
 
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import junit
 
 FAILED = (

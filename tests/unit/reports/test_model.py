@@ -12,15 +12,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha import reports
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.labels import advice, figure, headline, listed, rate, seconds
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel, Totals, together
 from pytest_k8sha.reports.summary import lines, worst
-from pytest_k8sha.safety.hash_chain import Line, Record, RecordFile, read
 
 
 def result(verdict: str, check: str = "TEN-ACC-001", cluster: str = "east", at: int = 0, **more: Any) -> dict[str, Any]:

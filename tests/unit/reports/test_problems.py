@@ -15,17 +15,17 @@ import pytest
 
 import pytest_k8sha
 from pytest_k8sha import reports
-from pytest_k8sha._registry import System, systems
-from pytest_k8sha.checks.system_checks import built_in_ids, checks_by_id
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.fix import Change, Fix
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.registry import System, systems
+from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import ReportModel, Result
 from pytest_k8sha.reports.problems import Consequence, cause_table, problems, todo_list
 from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.titles import title
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.rules.system_checks import built_in_ids, checks_by_id
 
 PACKAGE = Path(pytest_k8sha.__file__).parent
 RECORDED = Path(__file__).parents[1] / "data" / "three-teams-findings.jsonl"

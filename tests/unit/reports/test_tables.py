@@ -10,11 +10,11 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.tables import COLUMNS_SHOWN, GRID_SIDE, ROWS_SHOWN, drawn
-from pytest_k8sha.safety.hash_chain import Line, RecordFile
 from tests.thorough import examples
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha import reports
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.reports import exports, threshold
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.exceptions import Rule, apply
@@ -18,7 +18,7 @@ from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.teams import select
-from pytest_k8sha.tenancy import team_labels
+from pytest_k8sha.rules.tenancy import team_labels
 from tests.unit.reports.test_model import record_of, result
 
 TEAMS = {"pay": "payments", "lake": "analysts", "stray": "unassigned", "kube-system": "platform"}

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from rich.cells import chop_cells
 
-from pytest_k8sha.fix import Change, Fix
+from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.merge import merge

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from rich.cells import chop_cells
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import as_json
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.html import render
@@ -16,6 +15,7 @@ from pytest_k8sha.reports.teams import select
 from pytest_k8sha.reports.terminal import Overview
 from pytest_k8sha.reports.whatif.answer import answers
 from pytest_k8sha.reports.whatif.heat_map import Grid, State
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.change import effects
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Effect, Outcome, Scenario

@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.catalogue import Catalogue
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError, EnvironmentFailure, NotEvaluated
-from pytest_k8sha.model import Impact
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, NotEvaluated
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.impersonation import by_kubeconfig
 from pytest_k8sha.suites.twin import allowed_checks
 from pytest_k8sha.suites.twin.evaluation import Evaluation
-from pytest_k8sha.tenancy.impersonation import by_kubeconfig
 
 
 def twin(*flags: str) -> Any:

@@ -11,7 +11,10 @@ from typing import Any
 import pytest
 
 from ci import systems
-from pytest_k8sha.probes import control_plane, managed_control_plane
+from pytest_k8sha.faults.probes import control_plane, managed_control_plane
+from pytest_k8sha.rules.workloads import container_shutdown, ingresses
+from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.systems.chaos_mesh import install
 from pytest_k8sha.systems.ingress_nginx import ingress_controllers as ingress_nginx
@@ -20,9 +23,6 @@ from pytest_k8sha.systems.mcs_api import checks as multicluster_services
 from pytest_k8sha.systems.postgres import database as postgres
 from pytest_k8sha.systems.traefik import ingress_controllers as traefik
 from pytest_k8sha.systems.velero import template
-from pytest_k8sha.workloads import container_shutdown, ingresses
-from pytest_k8sha.workloads.inventory import is_judged
-from pytest_k8sha.workloads.namespaces import is_system
 
 PACKAGE = Path(__file__).parents[3] / "pytest_k8sha"
 SYSTEMS = systems.every()
@@ -49,7 +49,12 @@ HOSTS = {
 FILES = {"apply.sh", "login.sh"}
 """File names that look like a domain."""
 
-NAMES_ALONE = {"systems/velero/external_effects.py", "checks/rights.py", "lint/manifest_set.py", "lint/skipped.py"}
+NAMES_ALONE = {
+    "systems/velero/external_effects.py",
+    "rules/permissions.py",
+    "rules/lint/manifest_set.py",
+    "rules/lint/skipped.py",
+}
 """They list kinds that a trial restore leaves out, that a role covers, and that make other objects; none reads them."""
 
 

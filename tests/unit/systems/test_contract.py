@@ -11,12 +11,12 @@ from pkgutil import walk_packages
 
 import pytest
 
-from pytest_k8sha._registry import ExtensionPoint, System, systems
-from pytest_k8sha.checks import rights
-from pytest_k8sha.checks.catalogue import SUITES, CheckSpec, spec_of
 from pytest_k8sha.cli import catalog
-from pytest_k8sha.model import Impact
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.registry import ExtensionPoint, System, systems
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
 from tests import example_system
 from tests.unit.test_architecture import MODULES
 
@@ -63,7 +63,7 @@ def test_the_role_covers_the_required_kinds(system: System) -> None:
     """`k8sha rbac` prints a role only for the impact observe."""
     assert {suite for rule in system.reads for suite in rule.suites} <= set(SUITES.values())
     for spec in checks_of(system):
-        readable = rights.readable([spec.suite])
+        readable = permissions.readable([spec.suite])
         for requirement in spec.requires:
             if spec.impact is Impact.OBSERVE and requirement.startswith("kind:"):
                 resource, _, group = requirement.removeprefix("kind:").partition(".")

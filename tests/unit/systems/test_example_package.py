@@ -12,9 +12,9 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from pytest_k8sha import _process
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.settings import bundled
 from tests.example_system import CHECK, FIXTURES, MUTANT, PACKAGE, PROJECT, broken
 
 pytestmark = pytest.mark.usefixtures("site")
@@ -77,7 +77,7 @@ def test_pytest_collects_the_check(site: Path, tmp_path: Path) -> None:
     index = bundled("suites", "availability", "test_systems.py")
     command = [sys.executable, "-m", "pytest", "--collect-only", "-q", index, "--k8sha-cluster", "a=local"]
     env = {**os.environ, "PYTHONPATH": str(site), "K8SHA_STATE": str(tmp_path / "state")}
-    assert "::test_avl_mem_001" in _process.run(command, env=env, cwd=tmp_path, timeout=120).stdout
+    assert "::test_avl_mem_001" in processes.run(command, env=env, cwd=tmp_path, timeout=120).stdout
 
 
 def test_the_manual_quotes_the_example() -> None:

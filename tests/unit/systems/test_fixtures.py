@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha._registry import systems
-from pytest_k8sha.checks import mutants
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.core.registry import systems
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import mutants
 
 
 def test_no_earlier_path_is_a_broken_link() -> None:

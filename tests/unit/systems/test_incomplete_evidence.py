@@ -8,14 +8,15 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha import Judge, _clock
-from pytest_k8sha._registry import systems
-from pytest_k8sha.kube.objects import group_of
-from pytest_k8sha.lint import files
-from pytest_k8sha.lint.linter import lint
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.lint.text_files import TextFile, mistakes_in
-from pytest_k8sha.model import Verdict
+from pytest_k8sha import Judge
+from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.registry import systems
+from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.lint.text_files import TextFile, mistakes_in
 from pytest_k8sha.systems.argo_cd import checks as argo_cd
 from pytest_k8sha.systems.calico.policy_rules import policy_mistakes
 from pytest_k8sha.systems.cilium import checks as cilium
@@ -77,7 +78,7 @@ def test_gateways_that_stopped_reporting(check: Any, age: int | None, verdict: V
     """When all gateways die, their objects still say active and connected."""
     cluster = GoodCluster("submariner")
     for gateway in cluster.of_kind("", "Gateway") if age else ():
-        gateway["metadata"]["annotations"] = {"update-timestamp": f"{_clock.wall().timestamp() - (age or 0):.0f}"}
+        gateway["metadata"]["annotations"] = {"update-timestamp": f"{clock.wall().timestamp() - (age or 0):.0f}"}
     assert cluster.verdict(check) is verdict
 
 
@@ -187,7 +188,7 @@ def test_the_ready_replicas_of_a_vcluster(
     monkeypatch.setattr(vcluster, "_network_gaps", lambda *_, **__: [])
     cluster = GoodCluster("vcluster", "replicas: 2", "replicas: 3")
     workload = cluster.first("Deployment")
-    workload["metadata"]["creationTimestamp"] = _clock.wall().isoformat() if is_new else "2020-01-01T00:00:00Z"
+    workload["metadata"]["creationTimestamp"] = clock.wall().isoformat() if is_new else "2020-01-01T00:00:00Z"
     workload["status"] = {"readyReplicas": ready}
     assert cluster.not_passed(vcluster.check_control_plane) == expected
 

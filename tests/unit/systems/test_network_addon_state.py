@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.cluster_comparison.address_ranges import manifest_reader, memberships_of, ranges_of
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.execute import Executed
-from pytest_k8sha.lint.stateful.pods import Scope
+from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.address_ranges import manifest_reader, memberships_of, ranges_of
+from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.systems.calico import checks as calico
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules
 from pytest_k8sha.systems.cilium.cluster_mesh import AFFINITY, GLOBAL, SHARED, Member

@@ -9,13 +9,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _process, extension
-from pytest_k8sha.checks.catalogue import spec_of
-from pytest_k8sha.errors import ApiError, UsageError
+from pytest_k8sha import extension
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import ApiError, UsageError
+from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.extension import Judge, NotEvaluated, Object, Problem, resource_check
-from pytest_k8sha.lint.skipped import RELEASES
-from pytest_k8sha.model import Impact, Verdict
-from pytest_k8sha.workloads.resource_checks import ResourceRule, combine, resource_rule_of
+from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.lint.skipped import RELEASES
+from pytest_k8sha.rules.workloads.resource_checks import ResourceRule, combine, resource_rule_of
 
 
 def problems(widget: Object) -> Iterator[str]:
@@ -63,7 +64,7 @@ def test_pytest_selects_the_namespaces(
     pytester.makepyfile(f"""
         from types import SimpleNamespace
         import pytest
-        from pytest_k8sha.checks.catalogue import ATTRIBUTE, include
+        from pytest_k8sha.rules.catalogue import ATTRIBUTE, include
         from pytest_k8sha.extension import Judge, resource_check
 
         @pytest.fixture
@@ -136,7 +137,7 @@ def test_every_exported_name_resolves() -> None:
 
 def test_declaring_a_check_imports_no_kubernetes_client() -> None:
     program = "import sys; from pytest_k8sha.extension import resource_check; print('kubernetes' in sys.modules)"
-    assert _process.run([sys.executable, "-c", program], timeout=60).stdout.strip() == "False"
+    assert processes.run([sys.executable, "-c", program], timeout=60).stdout.strip() == "False"
 
 
 def test_release_kinds_come_from_the_systems() -> None:

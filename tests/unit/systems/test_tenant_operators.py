@@ -10,22 +10,22 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha._registry import System
-from pytest_k8sha.checks.denial import attribute_message
-from pytest_k8sha.checks.mutants import Change, Mutant
-from pytest_k8sha.errors import FileProblems
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.changes import managed_by
-from pytest_k8sha.lint import files
-from pytest_k8sha.lint.linter import lint
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.changes import managed_by
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.registry import System
+from pytest_k8sha.rules.denial import attribute_message
+from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint.linter import lint
+from pytest_k8sha.rules.mutants import Change, Mutant
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
 from pytest_k8sha.suites.tenancy.hijacking import ENFORCE, metadata_attempts
 from pytest_k8sha.systems import capsule, hnc, polaris, rancher, tenant_crd
 from pytest_k8sha.systems.capsule.namespace_managers import guards_namespaces
 from pytest_k8sha.systems.hnc import checks as hnc_checks
 from pytest_k8sha.systems.rancher import checks as rancher_checks
-from pytest_k8sha.tenancy.models.registry import Models
-from pytest_k8sha.tenancy.namespace_owners import shared_quota_in
 
 Object = dict[str, Any]
 

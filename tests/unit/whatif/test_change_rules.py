@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.errors import FileProblems, Inconclusive
-from pytest_k8sha.kube.discovery import Kind
-from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
-from pytest_k8sha.tenancy.network import policy
-from pytest_k8sha.tenancy.network.rules import Rules
+from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.errors import FileProblems, Inconclusive
+from pytest_k8sha.rules.tenancy.network import policy
+from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.change import (
     connections,
     deletions,

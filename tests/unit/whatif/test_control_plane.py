@@ -2,13 +2,13 @@
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.probes import failure_domains, managed_control_plane
-from pytest_k8sha.providers.twin.redaction import redact
+from pytest_k8sha.clusters.providers.twin.redaction import redact
+from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import node_bound_pods
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.control_plane import ControlPlane
 from pytest_k8sha.whatif.outcomes import Outcome, Scenario
-from pytest_k8sha.workloads import node_bound_pods
 
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 

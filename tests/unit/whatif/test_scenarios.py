@@ -2,10 +2,10 @@
 
 import pytest
 
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.whatif import scenarios
-from pytest_k8sha.workloads.model import ZONE
 
 LABELS = {
     "n-10": {ZONE: "a", "karpenter.sh/nodepool": "blue"},

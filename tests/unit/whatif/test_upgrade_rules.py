@@ -8,11 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, UsageError
-from pytest_k8sha.providers.twin.placeholders import placeholder
-from pytest_k8sha.providers.twin.redaction import redact
-from pytest_k8sha.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
+from pytest_k8sha.clusters.providers.twin.redaction import redact
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import upgrade_readiness as checks
 from pytest_k8sha.whatif.selection import WhatIf
 from pytest_k8sha.whatif.upgrade import api_usage, skew, versions

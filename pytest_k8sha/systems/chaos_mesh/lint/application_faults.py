@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint_engine.finding import Rule
-from pytest_k8sha.lint_engine.structure import short
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.systems.chaos_mesh.lint import path_patterns, timing
 from pytest_k8sha.systems.chaos_mesh.lint.network import NO_BLOCK, STRAY
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
+    from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 ERRNO = Rule(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint_engine.finding import Edit, Rule
-from pytest_k8sha.lint_engine.text_edits import (
+from pytest_k8sha.rules.lint.engine.finding import Edit, Rule
+from pytest_k8sha.rules.lint.engine.text_edits import (
     Edits,
     comments_of,
     is_alone,
@@ -18,8 +18,8 @@ from pytest_k8sha.lint_engine.text_edits import (
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Report
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 GROUP = Rule(

@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube import units
-from pytest_k8sha.lint_engine.finding import Rule
-from pytest_k8sha.lint_engine.structure import short
-from pytest_k8sha.lint_engine.text_edits import replaced
+from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.structure import short
+from pytest_k8sha.rules.lint.engine.text_edits import replaced
 from pytest_k8sha.systems.chaos_mesh.lint import timing
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Report
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 NO_BLOCK = Rule(

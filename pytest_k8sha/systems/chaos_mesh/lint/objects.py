@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.kube import units
-from pytest_k8sha.lint_engine import structure
-from pytest_k8sha.lint_engine.documents import version_and_kind
-from pytest_k8sha.lint_engine.finding import Rule
-from pytest_k8sha.lint_engine.structure import describe_value, nearest, short
-from pytest_k8sha.lint_engine.text_edits import replaced
+from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.rules.lint.engine import structure
+from pytest_k8sha.rules.lint.engine.documents import version_and_kind
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.structure import describe_value, nearest, short
+from pytest_k8sha.rules.lint.engine.text_edits import replaced
 from pytest_k8sha.systems.chaos_mesh.lint import (
     application_faults,
     legacy,
@@ -26,9 +25,9 @@ from pytest_k8sha.systems.chaos_mesh.lint.schemas import GROUP
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Report
-    from pytest_k8sha.lint_engine.shapes import Bundle
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
 
 NAME = Rule(
     "CHL-004",
@@ -242,6 +241,3 @@ def _embedded(subject: Subject) -> list[Subject]:
         if kind not in bundle.kinds:
             report.add(UNCHECKED, spec, f"{kind} is known, but its fields are not checked", key=True)
     return [inside(kind, spec, subject.kind) for kind, spec in inner_specs if kind in bundle.kinds]
-
-
-keep_earlier_names(__name__)

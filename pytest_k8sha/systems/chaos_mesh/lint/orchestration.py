@@ -6,15 +6,15 @@ import re
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from pytest_k8sha.kube import cron, units
-from pytest_k8sha.lint_engine.finding import Edit, Rule
-from pytest_k8sha.lint_engine.structure import nearest, short
-from pytest_k8sha.lint_engine.text_edits import removed
+from pytest_k8sha.clusters.kube import cron, units
+from pytest_k8sha.rules.lint.engine.finding import Edit, Rule
+from pytest_k8sha.rules.lint.engine.structure import nearest, short
+from pytest_k8sha.rules.lint.engine.text_edits import removed
 from pytest_k8sha.systems.chaos_mesh.lint import timing
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
+    from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 CRON = Rule(

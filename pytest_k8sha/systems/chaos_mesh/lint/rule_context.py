@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Report
-    from pytest_k8sha.lint_engine.shapes import Bundle
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
 
 BLOCKS = {
     "AWSChaos": "awsChaos",

@@ -6,10 +6,10 @@ import functools
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _yaml
-from pytest_k8sha.errors import FileProblem, FileProblems
-from pytest_k8sha.lint_engine import source
-from pytest_k8sha.lint_engine.shapes import Bundle, Shape, from_openapi, read_bundle
+from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.rules.lint.engine import source
+from pytest_k8sha.rules.lint.engine.shapes import Bundle, Shape, from_openapi, read_bundle
 
 GROUP = "chaos-mesh.org"
 
@@ -17,7 +17,7 @@ GROUP = "chaos-mesh.org"
 @functools.cache
 def bundled() -> Bundle:
     """Returns the schemas that ship with the package."""
-    data = _yaml.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8"))
+    data = yaml_io.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8"))
     return read_bundle(data, GROUP)
 
 
@@ -30,11 +30,11 @@ def from_folder(folder: Path) -> Bundle:
     kinds: dict[str, Shape] = {}
     for path in sorted(p for p in folder.rglob("*") if p.suffix.lower() in source.SUFFIXES):
         try:
-            documents = _yaml.load_all(source.read(path))
+            documents = yaml_io.load_all(source.read(path))
         except FileProblems as error:
             problems += error.problems
             continue
-        except _yaml.InvalidYaml as error:
+        except yaml_io.InvalidYaml as error:
             problems.append(FileProblem(str(path), error.line, "", error.message))
             continue
         try:

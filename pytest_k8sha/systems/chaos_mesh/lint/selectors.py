@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.kube import units
-from pytest_k8sha.lint_engine.finding import Rule
-from pytest_k8sha.workloads.namespaces import is_system
+from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Report
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 NAMESPACES = Rule(
@@ -364,6 +363,3 @@ def _expression(report: Report, node: Node, key: str, operator: str, chosen: Nod
         if isinstance(value.value, str) and not units.is_label_value(value.value):
             report.add(LABEL, value, f"{value.value[:80]!r} cannot be the value of a label")
     return True
-
-
-keep_earlier_names(__name__)

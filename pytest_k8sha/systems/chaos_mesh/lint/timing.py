@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.kube import units
-from pytest_k8sha.lint_engine.finding import Rule
-from pytest_k8sha.lint_engine.structure import short
-from pytest_k8sha.lint_engine.text_edits import replaced
+from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.structure import short
+from pytest_k8sha.rules.lint.engine.text_edits import replaced
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import ONE_SHOT
 
 if TYPE_CHECKING:
-    from pytest_k8sha._yaml.tree import Node
-    from pytest_k8sha.lint_engine.finding import Report
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 DURATION = Rule(

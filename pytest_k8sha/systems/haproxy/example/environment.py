@@ -16,26 +16,26 @@ from typing import TYPE_CHECKING, Any, Self
 
 import yaml
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.errors import K8shaError, StartFailed
-from pytest_k8sha.failover import plan as plans
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.failover.mechanisms.base import MechanismFailed
-from pytest_k8sha.failover.mechanisms.factory import mechanism
-from pytest_k8sha.failover.tcp_forwarder import TcpForwarder
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.kube.patches import merge
-from pytest_k8sha.model import nonce
-from pytest_k8sha.providers.local import ports
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.patches import merge
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import K8shaError, StartFailed
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover import plan as plans
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed
+from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
+from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
 from pytest_k8sha.systems.haproxy.example.settings import Settings as Member
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.failover.mechanisms.base import Status
-    from pytest_k8sha.fleet.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
 
 SERVICE = "pytest_k8sha.systems.haproxy.example.service"
 PATIENCE = 12.0
@@ -72,7 +72,7 @@ class ExampleEnvironment:
         self.plan = folder / "failover.yaml"
         self._patches = {"gate.yaml": gate, self.plan.name: plan_patches}
         self._argv = [sys.executable, "-m", service, *service_args]
-        self._members: dict[str, _process.Program] = {}
+        self._members: dict[str, processes.Program] = {}
         self._stack = ExitStack()
 
     def __enter__(self) -> Self:
@@ -168,11 +168,11 @@ class ExampleEnvironment:
                 lambda: gate_client.switch(first), what=f"{first} serves", timeout=_START_TIMEOUT, accept=lambda _: True
             )
 
-    def _run(self, stack: ExitStack, name: str, argv: list[str]) -> _process.Program:
-        package = Path(plans.__file__).parents[2]
+    def _run(self, stack: ExitStack, name: str, argv: list[str]) -> processes.Program:
+        package = Path(__file__).parents[4]
         path = os.pathsep.join(filter(None, [str(package), os.environ.get("PYTHONPATH")]))
         env = {**os.environ, "PYTHONPATH": path}
-        started = _process.start(argv, log=self._folder / f"{name}.log", env=env, die_with_parent=True, detached=True)
+        started = processes.start(argv, log=self._folder / f"{name}.log", env=env, die_with_parent=True, detached=True)
         stack.callback(started.end, 3.0)
         return started
 

@@ -23,14 +23,13 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha import _clock, _http
-from pytest_k8sha._moved import keep_earlier_names
-from pytest_k8sha.errors import ApiError, K8shaError
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.kube import kubeconfig
-from pytest_k8sha.kube.client import Client
-from pytest_k8sha.model import Impact, Run
-from pytest_k8sha.safety.guard import Guard
+from pytest_k8sha.clusters.kube import kubeconfig
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core.errors import ApiError, K8shaError
+from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.safety.guard import Guard
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.systems.haproxy.example.settings import Settings
 from pytest_k8sha.systems.haproxy.example.write_lease import WriteBarrier, WriteLease
 
@@ -109,7 +108,7 @@ class Service:
         self._owed: dict[str, str] = {}
         """Records that were written while the other members catch up, which they may be missing."""
         self._pause, self._since = _RESYNC_DELAYS[0], 0.0
-        self._rest = _clock.Deadline(0.0)
+        self._rest = clock.Deadline(0.0)
         self._seen = 0
 
     def write(self, name: str, text: str) -> bool:
@@ -129,9 +128,9 @@ class Service:
 
     def _behind(self) -> None:
         """Backs off after a failed replication: a member that often falls behind slows down users' writes."""
-        steady = self.copying and _clock.now() - self._since > _BACKOFF_RESET
+        steady = self.copying and clock.now() - self._since > _BACKOFF_RESET
         self._pause = _RESYNC_DELAYS[0] if steady else min(2 * self._pause, _RESYNC_DELAYS[1])
-        self._rest = _clock.Deadline(self._pause)
+        self._rest = clock.Deadline(self._pause)
         self.copying = 0
 
     def _copied(self, term: int, records: dict[str, str]) -> bool:
@@ -143,8 +142,8 @@ class Service:
     def _tell(self, url: str, method: str, path: str, term: int, text: str = "", patience: float = 0.0) -> int:
         headers, patience = {**self.settings.headers, "X-Term": str(term)}, patience or self.settings.patience
         try:
-            return _http.ask(method, url + path, text.encode(), timeout=patience, headers=headers).status
-        except _http.FAILURES:
+            return http_request.ask(method, url + path, text.encode(), timeout=patience, headers=headers).status
+        except http_request.FAILURES:
             return 0
 
     def catch_up(self) -> None:
@@ -162,7 +161,7 @@ class Service:
                 return
         with self.door.closed():
             if self._copied(term, self._owed):
-                self.copying, self._since = term, _clock.now()
+                self.copying, self._since = term, clock.now()
                 self.right.renew(level=True)
             else:
                 self._behind()
@@ -193,9 +192,9 @@ class Service:
 
     def _digests(self, url: str) -> dict[str, str] | None:
         try:
-            reply = _http.ask("GET", f"{url}/copies", timeout=_LIST_TIMEOUT, headers=self.settings.headers)
+            reply = http_request.ask("GET", f"{url}/copies", timeout=_LIST_TIMEOUT, headers=self.settings.headers)
             return dict(json.loads(reply.body)) if reply.status == 200 else None
-        except (*_http.FAILURES, ValueError):
+        except (*http_request.FAILURES, ValueError):
             return None
 
     def answer(self, request: Request) -> Response:
@@ -276,7 +275,7 @@ def serve(
 ) -> None:
     """Serves until the process exits."""
     private = Path(settings.private)
-    run = Run(id=settings.run, owner="example", expires=int(_clock.epoch()) + 86400)
+    run = Run(id=settings.run, owner="example", expires=int(clock.epoch()) + 86400)
     guard = Guard(cluster=settings.member, ceiling=Impact.DISRUPT, run=run)
     connect = kubeconfig.load(settings.kubeconfig, settings.context).connector(private)
     client = Client(connect, guard=guard, private=private, who="example")
@@ -286,13 +285,13 @@ def serve(
     def renew() -> None:
         while True:
             service.right.renew()
-            _clock.pause(_PAUSE)
+            clock.pause(_PAUSE)
 
     def catch_up() -> None:
         while True:
             with suppress(K8shaError):
                 service.catch_up()
-            _clock.pause(_PAUSE)
+            clock.pause(_PAUSE)
 
     for work in (renew, catch_up):
         threading.Thread(target=work, daemon=True).start()
@@ -301,6 +300,3 @@ def serve(
 
 if __name__ == "__main__":
     serve(Settings(**json.loads(Path(sys.argv[1]).read_text())))
-
-
-keep_earlier_names(__name__)

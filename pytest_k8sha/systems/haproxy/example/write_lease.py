@@ -7,7 +7,7 @@ import threading
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import _clock, _http
+from pytest_k8sha.core import clock, http_request
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -31,7 +31,7 @@ class WriteLease:
 
     def held(self) -> int:
         """Returns the term in which this member may write now; 0 if it may not."""
-        return self.term if _clock.now() < self.until else 0
+        return self.term if clock.now() < self.until else 0
 
     def renew(self, *, level: bool | None = None) -> bool:
         """Acquires or renews the lease, and reports whether the others are in sync (``level``; None keeps the last
@@ -40,7 +40,7 @@ class WriteLease:
             self._level = self._level if level is None else level
             if self._level:
                 self.alone = False  # from the moment when the arbiter may receive the report
-            started = _clock.now()
+            started = clock.now()
             request = {
                 "member": self._settings.member,
                 "term": self.term,
@@ -49,12 +49,12 @@ class WriteLease:
             }
             url, patience, headers = f"{self._settings.arbiter}/lease", self._settings.patience, self._settings.headers
             try:
-                reply = _http.ask("POST", url, json.dumps(request).encode(), timeout=patience, headers=headers)
+                reply = http_request.ask("POST", url, json.dumps(request).encode(), timeout=patience, headers=headers)
                 lease = json.loads(reply.body)
-            except (*_http.FAILURES, ValueError):
+            except (*http_request.FAILURES, ValueError):
                 return False  # the current lease lasts until it expires
             if reply.status != 200:
-                self.until = min(self.until, _clock.now())
+                self.until = min(self.until, clock.now())
                 return False
             self._word = lease["word"]
             if lease["term"] != self.term:
@@ -66,7 +66,7 @@ class WriteLease:
 
     def end(self) -> None:
         with self._lock:
-            self.until = min(self.until, _clock.now())
+            self.until = min(self.until, clock.now())
 
 
 class WriteBarrier:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from pytest_k8sha.kube.discovery import Kind
-from pytest_k8sha.probes.apicalls import filled
-from pytest_k8sha.probes.target import NONCE
+from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.faults.probes.apicalls import filled
+from pytest_k8sha.faults.probes.target import NONCE
+from pytest_k8sha.rules.workloads.webhooks import Hook
 from pytest_k8sha.suites.availability.admission import Write, requests_to, write_for
-from pytest_k8sha.workloads.webhooks import Hook
 from tests.unit.workload_sample import pods, service, thing, workload
 
 ALL = frozenset({"list", "patch", "create"})

@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING, Any, Self
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ImpactRefused, NotEvaluated
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import traffic_thresholds
-from pytest_k8sha.probes.availability import Probe, availability
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.probes.traffic import Traffic, target
+from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.faults.probes.availability import Probe, availability
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.traffic import Traffic, target
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import baseline
-from pytest_k8sha.workloads import service_frontends
 from tests.unit.workload_sample import inventory, service, workload
 
 if TYPE_CHECKING:
-    from pytest_k8sha.workloads.model import Inventory
-    from pytest_k8sha.workloads.service_frontends import ServiceFrontend
+    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 DEMAND = traffic_thresholds.DEFAULTS["calm"]
 CLUSTER: Any = SimpleNamespace()

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.probes.protocols import Address
-from pytest_k8sha.probes.target import Target
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.probes.protocols import Address
+from pytest_k8sha.faults.probes.target import Target
 
 
 @pytest.mark.parametrize("fresh", [False, True])

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import TransportError
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import control_plane
+from pytest_k8sha.core.errors import TransportError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import control_plane
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import encryption_and_audit
 
 

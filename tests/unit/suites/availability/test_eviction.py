@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import eviction
 from tests import detection
 from tests.unit.workload_sample import inventory, pods, workload
@@ -90,7 +90,7 @@ def test_a_workload_without_pods_is_open(monkeypatch: pytest.MonkeyPatch) -> Non
 def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -> None:
     """One that was made a moment ago allows no eviction until it is counted; those that never are cost half a minute in
     all, however many workloads they are for."""
-    begun = _clock.Deadline(counted)
+    begun = clock.Deadline(counted)
     told = {
         "causes": [
             {

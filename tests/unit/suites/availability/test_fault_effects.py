@@ -9,20 +9,21 @@ from typing import TYPE_CHECKING, Any, Self
 
 import pytest
 
-from pytest_k8sha.chaos import faults
-from pytest_k8sha.chaos.engine import Plan
-from pytest_k8sha.chaos.engine import Target as Hit
-from pytest_k8sha.chaos.engines.pods import PodsEngine
-from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import NotEvaluated, TransportError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import traffic_thresholds
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.probes.state_recorder import ClusterState, PodState, StateRecorder
-from pytest_k8sha.probes.target import Target
-from pytest_k8sha.probes.traffic import Traffic
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core.errors import NotEvaluated, TransportError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.chaos import faults
+from pytest_k8sha.faults.chaos.engine import Plan
+from pytest_k8sha.faults.chaos.engine import Target as Hit
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 from pytest_k8sha.suites.availability import (
     cluster_dns,
     draining,
@@ -33,14 +34,13 @@ from pytest_k8sha.suites.availability import (
     sessions,
     zones,
 )
-from pytest_k8sha.workloads.service_frontends import ServiceFrontend
 from tests import detection
 from tests.unit.workload_sample import inventory, nodes, pods, service, thing, workload
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
 DEMAND = traffic_thresholds.DEFAULTS["kubelet"]
 

@@ -15,12 +15,12 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated
-from pytest_k8sha.probes.tls_handshake import Certificate
-from pytest_k8sha.providers.local.certs import Authority, write
+from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.faults.probes.tls_handshake import Certificate
+from pytest_k8sha.rules.workloads.model import RuleResult
 from pytest_k8sha.suites.availability import ingress_certificates
 from pytest_k8sha.suites.availability.ingress_certificates import CertificateSources, TlsHost
-from pytest_k8sha.workloads.model import RuleResult
 from tests.unit.workload_sample import thing
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)

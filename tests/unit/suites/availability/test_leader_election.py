@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.engine import Plan, Target
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.chaos.engine import Plan, Target
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import leader_election
 from pytest_k8sha.suites.availability.leader_election import LeaderChange
 from tests import detection
@@ -97,5 +97,5 @@ class Unguarded:
     @contextmanager
     def running(self) -> Iterator[None]:
         self._engine.inject(self._plan)
-        self.report.injected = (_clock.now(), _clock.now())
+        self.report.injected = (clock.now(), clock.now())
         yield

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.leader_election import judge_flags
 
 

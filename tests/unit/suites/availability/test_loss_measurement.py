@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.chaos.experiment import NotRecovered
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import WaitTimeout
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import ledger as ledgers
-from pytest_k8sha.probes.availability import availability
-from pytest_k8sha.probes.outage import Fault, Outage
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.probes.writes import Attempt
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.chaos.experiment import NotRecovered
+from pytest_k8sha.faults.probes import ledger as ledgers
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.writes import Attempt
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import control_plane_loss, loss_measurement
 from pytest_k8sha.suites.availability.loss_measurement import LossMeasurement
 
@@ -87,7 +87,7 @@ def test_what_users_felt_is_judged_however_a_loss_ends(
 
     monkeypatch.setattr(loss_measurement, "apiwrite", lambda *_, **__: None)
     monkeypatch.setattr(loss_measurement, "ConfigMapStore", lambda *_, **__: SimpleNamespace(read=list))
-    monkeypatch.setattr("pytest_k8sha.probes.measurement.LedgerWriter", lambda *_, **__: nullcontext())
+    monkeypatch.setattr("pytest_k8sha.faults.probes.measurement.LedgerWriter", lambda *_, **__: nullcontext())
     judge, cluster = Judge(), SimpleNamespace(client=None)
     bench = LossMeasurement(cluster, judge, "shop", {"api": goal}, probe, tmp_path)  # type: ignore[arg-type]
     with pytest.raises(NotRecovered) if error else nullcontext(), bench.watched("api", "API"):

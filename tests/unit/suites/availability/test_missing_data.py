@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.chaos.engine import Candidates, Observation, Target
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.spec import order
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Impact, Verdict
-from pytest_k8sha.probes import state_recorder
-from pytest_k8sha.probes.state_recorder import ClusterState, PodState
-from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.probes import state_recorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.model import Inventory
 from pytest_k8sha.suites.availability import pod_loss
-from pytest_k8sha.workloads.model import Inventory
 from tests.unit.workload_sample import pods, workload
 
 
@@ -33,10 +33,10 @@ class Away:
 
     @property
     def ready(self) -> list[str]:
-        return ["web-a-0", "web-b-1"] if _clock.now() < self._gone else ["web-b-1", "new"][: 1 + self._returned]
+        return ["web-a-0", "web-b-1"] if clock.now() < self._gone else ["web-b-1", "new"][: 1 + self._returned]
 
     def look(self, _: Any) -> ClusterState:
-        asked = _clock.now()
+        asked = clock.now()
         seen = [
             PodState(
                 name, "shop", name, "a", {"app": "web"}, ready=True, leaving=False, restarts=0, address="", trouble=""
@@ -44,7 +44,7 @@ class Away:
             for name in self.ready
         ]
         self._returned = self._returned or asked > self._gone + self._back
-        return ClusterState(asked, _clock.now(), {pod.uid: pod for pod in seen}, {}, {}, {})
+        return ClusterState(asked, clock.now(), {pod.uid: pod for pod in seen}, {}, {}, {})
 
     def resolve(self, _: Any) -> Candidates:
         return Candidates((Target("Pod", "web-a-0", "shop", uid="web-a-0"),), 2, "pods")
@@ -56,7 +56,7 @@ class Away:
         return Observation(len(self.ready) == 2, f"{len(self.ready)} of 2 ready")
 
     def inject(self, _: Any) -> None:
-        self._gone = _clock.now()
+        self._gone = clock.now()
 
     def observe(self, _: Any) -> Observation:
         return Observation(holds=True, seen="it is gone")

@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.network import changes
+from pytest_k8sha.rules.tenancy.network.agnhost import Lane
+from pytest_k8sha.rules.tenancy.network.changes import ADDRESSES, ENFORCED, LIFTED, Step
+from pytest_k8sha.rules.workloads.network_components import NetworkComponent, Replicas
 from pytest_k8sha.suites.availability.network_replica_loss import judge_steps
 from pytest_k8sha.suites.availability.network_replicas import evaluate
 from pytest_k8sha.systems.cilium.flow_relays import FLOW_RELAYS
 from pytest_k8sha.systems.cilium.network_components import NETWORK_COMPONENTS
-from pytest_k8sha.tenancy.network import changes
-from pytest_k8sha.tenancy.network.agnhost import Lane
-from pytest_k8sha.tenancy.network.changes import ADDRESSES, ENFORCED, LIFTED, Step
-from pytest_k8sha.workloads.network_components import NetworkComponent, Replicas
 
 OPERATOR, RELAY = NETWORK_COMPONENTS[0], FLOW_RELAYS[0]
 OPEN, DENIED, DOWN = (True, True), (False, True), (False, False)
@@ -51,8 +51,8 @@ def test_replicas(component: NetworkComponent, nodes: str, size: int, expected: 
 def wait_for_denial(monkeypatch: pytest.MonkeyPatch, *rounds: tuple[bool, bool] | None) -> Step:
     """Each round takes a second, and the last one repeats. None is a round in which the client could not try."""
     answers, seconds = chain(rounds, repeat(rounds[-1])), count(1)
-    monkeypatch.setattr("pytest_k8sha._clock.now", lambda: next(seconds))
-    monkeypatch.setattr("pytest_k8sha._clock.pause", lambda _: None)
+    monkeypatch.setattr("pytest_k8sha.core.clock.now", lambda: next(seconds))
+    monkeypatch.setattr("pytest_k8sha.core.clock.pause", lambda _: None)
 
     def look() -> dict[str, tuple[bool, bool]]:
         if (ports := next(answers)) is None:

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import traffic_thresholds
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import node_network_agents
 
 ELSEWHERE, FROM_HERE = "connections of pods elsewhere to node a", "connections of pods on node a to elsewhere"

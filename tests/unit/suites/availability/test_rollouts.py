@@ -9,15 +9,15 @@ from typing import Any, Self
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError, EnvironmentFailure
-from pytest_k8sha.fleet.undo_names import IMAGES
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import state_recorder
-from pytest_k8sha.probes.state_recorder import ClusterState, PodState
-from pytest_k8sha.probes.traffic import Traffic
-from pytest_k8sha.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.clusters.undo_names import IMAGES
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import state_recorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import rolling_update, rollouts
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.unit.workload_sample import inventory, service, workload
@@ -82,12 +82,12 @@ class World:
         assert pod == {}, "the user's own containers are left alone"
 
     def look(self, _: Any) -> ClusterState:
-        asked, hangs = _clock.now(), rollouts.INIT_CONTAINER in self.initial[:1]
+        asked, hangs = clock.now(), rollouts.INIT_CONTAINER in self.initial[:1]
         # Those that had to go come back under other names.
         names = [f"old-{n}" for n in range(self.left if self.hung else 2)]
         names += [f"again-{n}" for n in range(2 - len(names))] if self.hung and not hangs else []
         pods = [self._pod(name) for name in names] + ([self._pod("new", self.trouble)] if hangs else [])
-        return ClusterState(asked, _clock.now(), {pod.uid: pod for pod in pods}, {}, {}, {})
+        return ClusterState(asked, clock.now(), {pod.uid: pod for pod in pods}, {}, {}, {})
 
     def _pod(self, name: str, trouble: str = "") -> PodState:
         ready = name != "new"

@@ -9,23 +9,26 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.chaos import preflight
-from pytest_k8sha.chaos.engine import Target as Hit
-from pytest_k8sha.chaos.engines.pods import PodsEngine
-from pytest_k8sha.chaos.spec import Pods
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated, TransportError
-from pytest_k8sha.fleet.cluster import Cluster
-from pytest_k8sha.kube.execute import Executed
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import traffic_thresholds
-from pytest_k8sha.probes.failure_domains import Place
-from pytest_k8sha.probes.state_recorder import ClusterState, PodState
-from pytest_k8sha.probes.target import Target
-from pytest_k8sha.probes.traffic import Traffic
-from pytest_k8sha.probes.transition import ObservedTransition
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.journal import Journal, read
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.engine import Target as Hit
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+from pytest_k8sha.faults.chaos.spec import Pods
+from pytest_k8sha.faults.probes import traffic_thresholds
+from pytest_k8sha.faults.probes.failure_domains import Place
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.probes.traffic import Traffic
+from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.reports.timeline import Timeline
-from pytest_k8sha.safety.journal import Journal, read
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import service_frontends
+from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, Workload
+from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 from pytest_k8sha.suites.availability import (
     baseline,
     data_persistence,
@@ -39,9 +42,6 @@ from pytest_k8sha.suites.availability import (
     sessions,
     zones,
 )
-from pytest_k8sha.workloads import service_frontends
-from pytest_k8sha.workloads.model import CONTROL_PLANE, Workload
-from pytest_k8sha.workloads.service_frontends import ServiceFrontend
 from tests import detection
 from tests.unit.workload_sample import inventory, nodes, pods, service, thing, workload
 

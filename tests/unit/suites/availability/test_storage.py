@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from ci import systems
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.suites.availability import storage
 from pytest_k8sha.systems.longhorn import checks as longhorn
 from pytest_k8sha.systems.minio import checks as minio
 from pytest_k8sha.systems.rook import checks as rook
 from pytest_k8sha.systems.rook.fixes import fix_cluster
-from pytest_k8sha.workloads.resource_checks import Problem
 from tests import detection
 
 ROOK, LONGHORN, MINIO = (systems.load(name) for name in ("rook", "longhorn", "minio"))
@@ -98,7 +98,7 @@ def test_every_pool_has_three_copies(kind: str, spec: dict[str, Any], verdict: V
 def test_an_old_health_is_none(checked: dict[str, str], verdict: Verdict) -> None:
     """HEALTH_OK stays in the status when the operator does not ask Ceph any more."""
     spec = {"mon": {"count": 3}, "mgr": {"count": 2}}
-    checked = {key: _clock.wall().isoformat() if value == "now" else value for key, value in checked.items()}
+    checked = {key: clock.wall().isoformat() if value == "now" else value for key, value in checked.items()}
     assert judged("CephCluster", spec, {"ceph": {"health": ROOK["health"], **checked}})[0] is verdict
 
 
@@ -106,7 +106,7 @@ def test_an_interval_of_rook_makes_no_health_old() -> None:
     """`healthCheck.daemonHealth.status` of a CephCluster sets how often the operator asks for the health, and whether
     it does so at all (rook, pkg/operator/ceph/cluster/cephstatus.go and monitoring.go)."""
     spec: dict[str, Any] = {"mon": {"count": 3}, "mgr": {"count": 2}}
-    checked = (_clock.wall() - timedelta(minutes=50)).isoformat()
+    checked = (clock.wall() - timedelta(minutes=50)).isoformat()
     status = {"ceph": {"health": ROOK["health"], "lastChecked": checked}}
     for setting, expected in (
         ({"interval": "1h"}, (Verdict.PASSED, [])),

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes import volume_store
-from pytest_k8sha.probes.writes import Record
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import volume_store
+from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.volume_node_loss import can_mount, describe_steps, lose_node
 
 

@@ -8,8 +8,8 @@ import pytest
 from pydantic import ValidationError
 
 from pytest_k8sha import Judge
-from pytest_k8sha.cluster_comparison.api_balancers import BalancerPlan
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 from pytest_k8sha.suites.availability.balancer_hosts import BalancerHosts, Reading
 from pytest_k8sha.suites.availability.virtual_address import judge_holders, judge_state
 

@@ -9,10 +9,10 @@ import yaml
 from pydantic import ValidationError
 
 from pytest_k8sha import Judge
-from pytest_k8sha.cluster_comparison import address_ranges
-from pytest_k8sha.cluster_comparison.address_ranges import AddressRange, Membership, RangeSource, manifest_reader
-from pytest_k8sha.cluster_comparison.federation import Plan
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
+from pytest_k8sha.rules import address_ranges
+from pytest_k8sha.rules.address_ranges import AddressRange, Membership, RangeSource, manifest_reader
 from pytest_k8sha.suites.failover.addresses import Addressing, judge_assigned, judge_connected, judge_each
 from tests.load_balancer_samples import changed
 

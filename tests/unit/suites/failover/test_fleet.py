@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import Judge, _clock
-from pytest_k8sha.cluster_comparison.cluster_status import ClusterStatus
-from pytest_k8sha.cluster_comparison.overview import IMBALANCE, SLOW, SOON, Overview
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.model import Verdict
+from pytest_k8sha import Judge
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
+from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
 from pytest_k8sha.suites.failover import fleet
 
 ALL: list[Callable[[Judge, Overview], None]] = [
@@ -35,7 +36,7 @@ def sight(name: str, **values: Any) -> ClusterStatus:
         "latency": (0.01, 0.02, 0.03),
         "nodes": {"n1": True},
         "kubelets": {"v1.36.3": 1},
-        "ends": _clock.epoch() + 2 * SOON,
+        "ends": clock.epoch() + 2 * SOON,
         "credentials": "token",
         "rights": {"list pods": True},
         "balancers": 1,

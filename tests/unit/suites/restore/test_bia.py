@@ -12,16 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
-from pytest_k8sha._plan_file import duration
-from pytest_k8sha.backup import plan, reliability
-from pytest_k8sha.checks.judge import Judge
 from pytest_k8sha.cli import schema
-from pytest_k8sha.continuity import bia
-from pytest_k8sha.errors import FileProblems, Inconclusive, NotEvaluated, UsageError
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import in_time
-from pytest_k8sha.safety import hash_chain
+from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.plan_file import duration
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.disaster_recovery.backup import plan, reliability
+from pytest_k8sha.disaster_recovery.continuity import bia
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import in_time
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import bia as restore_bia
 from pytest_k8sha.systems.etcd import restore_checks as etcd
 from pytest_k8sha.systems.velero import trial_restore as velero_restore

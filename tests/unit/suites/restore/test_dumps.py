@@ -11,11 +11,11 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from pytest_k8sha.backup.databases.dump_files import Latest
-from pytest_k8sha.backup.plan import ApplicationPlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import backup_cronjobs, dumps, rerun
 from pytest_k8sha.suites.restore.dumps import Trial
 from pytest_k8sha.systems.postgres import scratch

@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError, Inconclusive
-from pytest_k8sha.kube.discovery import Kind
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import impersonation
+from pytest_k8sha.rules.tenancy.access import REVIEWS, RULES, Pair, review_access
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import access_matrix, escalation, forbidden_requests, hijacking, quota
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
-from pytest_k8sha.tenancy import impersonation
-from pytest_k8sha.tenancy.access import REVIEWS, RULES, Pair, review_access
-from pytest_k8sha.tenancy.tenant import Persona, Tenant
 from tests import detection
 from tests.unit.uncached import uncached
 

@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.suites.tenancy import images, noise, placement, preempt, process_isolation
 from pytest_k8sha.suites.tenancy.noise import RequestSeries
 from pytest_k8sha.suites.tenancy.placement import Node, placement_attempts
-from pytest_k8sha.tenancy import escape_pods
 
 SECONDS = st.floats(0, 60, allow_nan=False)
 

@@ -8,11 +8,13 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import ApiError
-from pytest_k8sha.fleet.spec import TenantOrder
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy import (
     admission_policies,
     exemptions,
@@ -23,8 +25,6 @@ from pytest_k8sha.suites.tenancy import (
     services,
     storage,
 )
-from pytest_k8sha.tenancy import pod_variants
-from pytest_k8sha.tenancy.tenant import Tenant
 from tests.unit.uncached import uncached
 
 EXPECTS = {"labels": {"cost-center": "4711"}, "domains": ["acme.example.com"]}
@@ -145,7 +145,7 @@ def test_a_policy_may_exempt_one_user() -> None:
 @pytest.mark.parametrize(("age", "verdict"), [(0, Verdict.PASSED), (3600, Verdict.FAILED)])
 def test_a_new_policy_is_given_time(age: float, verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
     """One that was bound a moment ago refuses a little later; one that lets things in and is old has had its time."""
-    made = (_clock.wall() - timedelta(seconds=age)).isoformat()
+    made = (clock.wall() - timedelta(seconds=age)).isoformat()
     bound = [{"metadata": {"name": "labels", "creationTimestamp": made}, "spec": {}}]
     monkeypatch.setattr(admission_policies, "_bindings", lambda _: bound)
     root = Person("root", answer=lambda body: by_policy(body) if len(root.sent) > 2 else "")

@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.suites.tenancy.exemptions import OTHER, exempting_changes, with_labels
 from pytest_k8sha.suites.tenancy.fairness import FloodSamples, Levels, Sample, _judge_flooder, _judge_served, p99
-from pytest_k8sha.tenancy.network.policy import Selector
 
 
 def _level(name: str, kind: str = "Limited") -> dict[str, object]:

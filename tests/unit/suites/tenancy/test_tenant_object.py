@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.kube import manifests
-from pytest_k8sha.settings import bundled
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.tenancy.network import endpoints, policy
+from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.suites.tenancy.tenant_object import _open, _pod
-from pytest_k8sha.tenancy.network import endpoints, policy
-from pytest_k8sha.tenancy.network.policy_gaps import OUTSIDE
 
 NAMESPACES = {name: {"kubernetes.io/metadata.name": name} for name in ("acme", "other", "kube-system")}
 GOOD = manifests.load([bundled("fixtures", "tenants", "good") / "network.yaml"], {"tenant": "acme"})

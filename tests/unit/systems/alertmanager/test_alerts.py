@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 
 from ci import systems
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.failover.plan import Alerts
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.outage import Fault
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.disaster_recovery.failover.plan import Alerts
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch
 from pytest_k8sha.systems.alertmanager.checks import judge_ready, judge_told
 from pytest_k8sha.systems.alertmanager.client import Monitor, Silence
@@ -79,7 +79,7 @@ def test_nothing_is_known_without_an_answer(tmp_path: Path) -> None:
         assert asked[0].headers["Authorization"] == "Bearer word"
         assert asked[0].query["filter"] == f'alertname=~"{NAME}"'
         with AlertWatch(plan(url, ends="200ms"), tmp_path) as alarm:
-            now = _clock.now()
+            now = clock.now()
             judge = Judge()
             judge_told(judge, alarm, Fault("the loss", now, now), Fault("the return", now + 1, now + 1))
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
@@ -194,13 +194,13 @@ def test_a_notification_counts_when_it_arrived(
         monitoring(answers) as url,
         AlertWatch(plan(url, receiver="pager", fires=fires, ends="30s"), tmp_path) as alarm,
     ):
-        loss = Fault("the loss", _clock.now(), _clock.now())
+        loss = Fault("the loss", clock.now(), clock.now())
         answers |= {"/api/v2/alerts": [one], "/metrics": after}
         alarm.await_told(loss)
         if not lasts:
             answers["/api/v2/alerts"] = []
             soon(lambda: not alarm.looks[-1].alerts[NAME], "the end of the alert is seen")
-        given = Fault("the return", _clock.now(), _clock.now())
+        given = Fault("the return", clock.now(), clock.now())
         answers["/api/v2/alerts"] = []
         alarm.await_ended(given)
     judge = Judge()

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.chaos.lint.linter import Linter
-from pytest_k8sha.chaos.spec import ExperimentSpec
-from pytest_k8sha.errors import UsageError
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos.lint.linter import Linter
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 from pytest_k8sha.systems.chaos_mesh import build
 from pytest_k8sha.systems.chaos_mesh.build import Selected
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject

@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.chaos.effects.meters import effect_present
-from pytest_k8sha.chaos.experiment import Experiment
-from pytest_k8sha.chaos.manifests import spec_from_manifest
-from pytest_k8sha.model import Impact
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.faults.chaos.effects.meters import effect_present
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh import engine
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
-from tests.unit.chaos.test_preflight import THREE
+from tests.unit.faults.chaos.test_preflight import THREE
 from tests.unit.systems.chaos_mesh.test_manifest import PARTITION, WORKFLOW, changed
 
 

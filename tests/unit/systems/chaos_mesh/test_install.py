@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.chaos.manifests import spec_from_manifest
-from pytest_k8sha.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh import install
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, take_back
 from pytest_k8sha.systems.chaos_mesh.install import Installation

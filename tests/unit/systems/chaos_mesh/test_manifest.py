@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.chaos import files
-from pytest_k8sha.chaos.lint.linter import Linter
-from pytest_k8sha.chaos.manifests import spec_from_manifest
-from pytest_k8sha.errors import FileProblems, UsageError
+from pytest_k8sha.core.errors import FileProblems, UsageError
+from pytest_k8sha.faults.chaos import files
+from pytest_k8sha.faults.chaos.lint.linter import Linter
+from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh import effects
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject

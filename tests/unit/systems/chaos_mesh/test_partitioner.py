@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.chaos.effects import reachability
-from pytest_k8sha.chaos.engine import Observation
-from pytest_k8sha.errors import ApiError, Inconclusive
-from pytest_k8sha.kube.execute import Executed
-from pytest_k8sha.providers.base import Address
+from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.clusters.providers.base import Address
+from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.faults.chaos.effects import reachability
+from pytest_k8sha.faults.chaos.engine import Observation
 from pytest_k8sha.systems.chaos_mesh import partitioner
 
 PEER = Address("10.244.0.7", 5432)

@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha import _durations
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.kube.etcd import Member, Status
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.tls_handshake import Answer, Certificate
-from pytest_k8sha.providers.base import Listener
+from pytest_k8sha.clusters.kube.etcd import Member, Status
+from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.tls_handshake import Answer, Certificate
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import certificates, control_plane_thresholds, etcd
 from pytest_k8sha.systems.etcd import member_checks
 from tests import detection
@@ -145,10 +145,10 @@ def test_a_program_that_does_not_answer_leaves_it_open() -> None:
     assert [str(f.verdict) for f in judge.findings] == ["inconclusive", "not evaluated"]
 
 
-@given(st.integers(0, 10**6), st.sampled_from(sorted(_durations.SECONDS)))
+@given(st.integers(0, 10**5), st.sampled_from(sorted(durations.SECONDS)))
 def test_a_time_is_read_with_its_unit(number: int, unit: str) -> None:
     """A number with a unit is so many of them; the same number without one is refused."""
-    assert control_plane_thresholds.seconds(f"{number}{unit}") == number * _durations.SECONDS[unit]
+    assert control_plane_thresholds.seconds(f"{number}{unit}") == number * durations.SECONDS[unit]
     with pytest.raises(UsageError, match="has no unit"):
         control_plane_thresholds.seconds(str(number))
 

@@ -15,11 +15,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.plan import EtcdPlan, Objectives
-from pytest_k8sha.chaos import lock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import (
+from pytest_k8sha.clusters.kube.etcd import KeyValue, WatchEnd
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
     Inconclusive,
@@ -28,14 +26,16 @@ from pytest_k8sha.errors import (
     UsageError,
     WaitTimeout,
 )
-from pytest_k8sha.kube.etcd import KeyValue, WatchEnd
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.loss import Loss
-from pytest_k8sha.probes.outage import Fault, Outage
-from pytest_k8sha.probes.sample import Outcome, Sample
-from pytest_k8sha.probes.writes import Attempt
-from pytest_k8sha.probes.writes import Outcome as Written
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives
+from pytest_k8sha.faults.chaos import lock
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.loss import Loss
+from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.probes.writes import Attempt
+from pytest_k8sha.faults.probes.writes import Outcome as Written
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd import restore_checks as etcd
 from pytest_k8sha.systems.etcd import snapshot_time, trial, workloads
@@ -209,7 +209,7 @@ class Dead:
     guard, storage = SimpleNamespace(journal=None), SimpleNamespace(access=None)
 
     def __init__(self, patch: pytest.MonkeyPatch) -> None:
-        self.fault, self.lost = Fault("lost", _clock.now(), _clock.now()), False
+        self.fault, self.lost = Fault("lost", clock.now(), clock.now()), False
         answers: dict[tuple[Any, str], Any] = {
             (drill.Gateway, "all_of"): [SimpleNamespace(revision=7)] * 3,
             (drill.canary, "placed"): "node-1",
@@ -340,8 +340,8 @@ def test_only_the_control_plane_says_how_old_a_snapshot_is() -> None:
 def test_the_rpo_is_the_age_of_a_snapshot_that_was_given(age: float | None, verdict: Verdict, measure: str) -> None:
     """No write of the drill is in it. What was lost since a snapshot that the drill took itself has another name, and
     the RPO is not evaluated."""
-    now = _clock.now()
-    held = {} if age is None else lease("kube-system/kube-scheduler", _clock.epoch() - age)
+    now = clock.now()
+    held = {} if age is None else lease("kube-system/kube-scheduler", clock.epoch() - age)
     taken = drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1), content=held)
     writes = {n: Attempt(n, "", "", now - 3 + n, Written.OK, now - 3 + n) for n in (1, 2)}
     lost = Loss(2, ok=[1], lost=[2], attempts=writes) if age is None else Loss(2, lost=[1, 2], attempts=writes)

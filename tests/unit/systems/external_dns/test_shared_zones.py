@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 from pytest_k8sha import Judge
-from pytest_k8sha.errors import NotEvaluated
-from pytest_k8sha.kube.objects import group_of
-from pytest_k8sha.lint.stateful.pods import Scope
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.checks import Publisher, judge_shared, judge_ttl
 from tests.load_balancer_samples import changed

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.errors import ApiError
+from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.systems.gateway_api import references as routes
 from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.failover.plan import Gate
+from pytest_k8sha.disaster_recovery.failover.plan import Gate
 from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 
 RULES = Gate(

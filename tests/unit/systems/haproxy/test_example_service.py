@@ -15,11 +15,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _clock, _http, _process
-from pytest_k8sha.errors import ApiError, TransportError
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.providers.local import ports
-from pytest_k8sha.providers.local.certs import Authority
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core import clock, http_request, processes
+from pytest_k8sha.core.errors import ApiError, TransportError
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.systems.haproxy.example.service import Service
 from pytest_k8sha.systems.haproxy.example.settings import Settings
 from tests.beside import served, soon
@@ -54,7 +54,7 @@ class Pair:
         self.held.set()
         self.together: threading.Barrier | None = None
         self.late: threading.Event | None = None
-        self.arbiter = serving(_clock.now(), lease=60)
+        self.arbiter = serving(clock.now(), lease=60)
         url = self._serve(self._arbiter)
         self.west, self.theirs = self._member("west", url, {}, patience)
         self.east, self.ours = self._member("east", url, {"west": self._serve(self._copies)}, patience)
@@ -65,7 +65,7 @@ class Pair:
         if self.late and '"level": ["west"]' in self.heard[-1]:
             assert self.late.wait(10)
         said = json.loads(asked.body)
-        given = self.arbiter.grant(said["member"], said["term"], said["level"], _clock.now(), said["word"])
+        given = self.arbiter.grant(said["member"], said["term"], said["level"], clock.now(), said["word"])
         told = {"seconds": 60, "term": self.arbiter.memory.term, "word": self.arbiter.word}
         return Response(200 if given else 409, told)
 
@@ -206,11 +206,11 @@ def test_no_key_is_left_behind(tmp_path: Path) -> None:
     file, log = tmp_path / "east.json", tmp_path / "log"
     file.write_text(json.dumps(asdict(settings)))
     argv = [sys.executable, "-m", "pytest_k8sha.systems.haproxy.example.service", str(file)]
-    program = _process.start(argv, log=log, env={**os.environ, "TMPDIR": str(elsewhere)}, die_with_parent=True)
+    program = processes.start(argv, log=log, env={**os.environ, "TMPDIR": str(elsewhere)}, die_with_parent=True)
 
     def asked() -> bool:
-        with suppress(*_http.FAILURES):
-            return _http.ask("GET", f"http://{at}/health", timeout=5).status == 503  # its cluster is not there
+        with suppress(*http_request.FAILURES):
+            return http_request.ask("GET", f"http://{at}/health", timeout=5).status == 503  # its cluster is not there
         return False
 
     try:

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import _http
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.failover.http_server import Request, Response, Server
-from pytest_k8sha.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
-from pytest_k8sha.failover.mechanisms.factory import mechanism
-from pytest_k8sha.failover.plan import Plan
-from pytest_k8sha.providers.local import ports
+from pytest_k8sha.clusters.providers.local import ports
+from pytest_k8sha.core import http_request
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
+from pytest_k8sha.disaster_recovery.failover.plan import Plan
 from pytest_k8sha.systems.haproxy.controller import Gatekeeper
 from tests.beside import meanwhile, served, soon
 
@@ -66,10 +66,10 @@ class Town:
 
         eventually(status, timeout=20, interval=0.02, accept=lambda found: found is not None and accept(found))
 
-    def ask(self, path: str, body: Any = None, word: str = "open") -> _http.Reply:
+    def ask(self, path: str, body: Any = None, word: str = "open") -> http_request.Reply:
         headers = {"Authorization": f"Bearer {word}"} if word else {}
         data = json.dumps(body).encode()
-        return _http.ask("POST", f"http://{self.control}{path}", data, timeout=10, headers=headers)
+        return http_request.ask("POST", f"http://{self.control}{path}", data, timeout=10, headers=headers)
 
     def serve(self, name: str, term: int) -> None:
         """The member asks for the right to write, and says that the others have everything."""

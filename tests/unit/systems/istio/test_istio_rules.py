@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.lint import files
-from pytest_k8sha.lint.linter import lint
-from pytest_k8sha.lint_engine.shapes import Shape, from_openapi
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
+from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.systems.istio import SYSTEM, checks
 from pytest_k8sha.systems.istio.cluster_rules import scope_of
 from pytest_k8sha.systems.istio.mesh_objects import mesh_of

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.errors import ProgramFailed
+from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.systems.kind.command import Kind
 from pytest_k8sha.systems.kind.engine import Engine
 

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha.providers.base import Address
+from pytest_k8sha.clusters.providers.base import Address
 from pytest_k8sha.systems.kind.partitions import Partitions
 
 API = Address("172.18.0.2", 6443, only_port=True)

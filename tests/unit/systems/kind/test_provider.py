@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.errors import EnvironmentFailure, StartFailed, UsageError
-from pytest_k8sha.fleet.provisioner import ClusterProvisioner
-from pytest_k8sha.fleet.recover import recover
-from pytest_k8sha.fleet.run import RunFolder
-from pytest_k8sha.fleet.spec import from_options
-from pytest_k8sha.providers.base import ClusterState
-from pytest_k8sha.providers.registry import Registry
-from pytest_k8sha.settings import Settings
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+from pytest_k8sha.clusters.recover import recover
+from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.spec import from_options
+from pytest_k8sha.core.errors import EnvironmentFailure, StartFailed, UsageError
+from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.systems.kind import frozen_cgroups, node_image, preflight, provider
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.faults import KindFaults
@@ -219,7 +219,7 @@ def test_what_a_failed_start_leaves_is_not_forgotten(
         keeper.keep(spec) if kept else keeper.provide(folder, spec)
     assert [one.cluster for one in keeper.dismiss(folder)] == ([] if kept else ["east"])
     (fakes.state / "stuck").unlink()
-    monkeypatch.setattr("pytest_k8sha.fleet.recover.is_running", lambda _: False)  # as if this process were gone
+    monkeypatch.setattr("pytest_k8sha.clusters.recover.is_running", lambda _: False)  # as if this process were gone
     assert not any(run.remains for run in recover(settings, registry, lambda _: None))
     assert fakes.containers == []
 

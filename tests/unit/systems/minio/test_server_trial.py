@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.kube.execute import Executed
+from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.core import processes
+from pytest_k8sha.rules.workloads.pod_access import route_to, temporary_volume
 from pytest_k8sha.systems.minio import client
 from pytest_k8sha.systems.minio.bucket import Bucket
 from pytest_k8sha.systems.minio.discovery import api_port, server_container
 from pytest_k8sha.systems.minio.layout import Layout
-from pytest_k8sha.workloads.pod_access import route_to, temporary_volume
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -134,7 +134,7 @@ def test_the_client_gets_the_credentials_in_a_temporary_file(env: dict[str, str]
     (tmp_path / "mc").write_text('#!/bin/sh\ncat "$2/config.json"\necho "$2" >&2\n')
     (tmp_path / "mc").chmod(0o755)
     command = ["sh", "-c", client.SCRIPT, "sh", "http://127.0.0.1:9000", "60", "", "ls"]
-    done = _process.run(command, timeout=90, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.environ['PATH']}", **env})
+    done = processes.run(command, timeout=90, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.environ['PATH']}", **env})
     alias = json.loads(done.stdout)["aliases"][client.ALIAS]
     assert (alias["accessKey"], alias["secretKey"]) == ("root", PASSWORD)
     assert not (tmp_path / done.stderr.strip()).exists()
@@ -145,7 +145,7 @@ def test_the_script_ends_with_the_client_or_at_its_limit(program: str, limit: st
     (tmp_path / "mc").write_text(f"#!/bin/sh\n{program}\n")
     (tmp_path / "mc").chmod(0o755)
     command = ["sh", "-c", client.SCRIPT, "sh", "http://127.0.0.1:9000", limit, "", "ls"]
-    done = _process.run(command, timeout=90, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, check=False)
+    done = processes.run(command, timeout=90, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, check=False)
     assert done.code == code
 
 

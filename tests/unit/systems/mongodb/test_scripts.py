@@ -10,10 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
-from pytest_k8sha.databases.engine import Login
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core import processes
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import transports
 from pytest_k8sha.systems.mongodb.dumps import SCRIPTS
 
@@ -21,7 +21,7 @@ MAGIC, TERMINATOR = bytes.fromhex("6de29981"), bytes.fromhex("ffffffff")
 
 
 def sh(command, **variables):
-    return _process.run(command, env={"PATH": os.defpath, **variables}, timeout=30, check=False)
+    return processes.run(command, env={"PATH": os.defpath, **variables}, timeout=30, check=False)
 
 
 @pytest.mark.parametrize(

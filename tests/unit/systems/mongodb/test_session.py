@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.databases import discovery
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.databases import discovery
+from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import replica_set, session
 from pytest_k8sha.systems.mongodb.database_engines import DATABASE_ENGINES
 

@@ -7,11 +7,11 @@ import os
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
-from pytest_k8sha.databases.engine import Login
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.disaster_recovery.databases.engine import Login
+from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from pytest_k8sha.systems.mysql.dumps import INSPECT
 
@@ -79,7 +79,7 @@ def test_the_client_logs_in_without_a_password_in_its_arguments(login, variables
     (tmp_path / "mariadb").write_text(CLIENT)
     (tmp_path / "mariadb").chmod(0o755)
     env = {"PATH": f"{tmp_path}:{os.defpath}", "ACCEPTED": accepted, **variables}
-    done = _process.run(login.shell(CONNECT), cwd=tmp_path, env=env, timeout=30, check=False)
+    done = processes.run(login.shell(CONNECT), cwd=tmp_path, env=env, timeout=30, check=False)
     assert (done.code, "--batch" in done.stdout, "cret" in done.stdout) == (0, True, False), done.stderr
 
 
@@ -91,7 +91,7 @@ DONE = "-- Dump completed on 2026-01-01\n"
 
 def inspect(folder):
     env = {"PATH": os.environ["PATH"], "DUMP": str(folder / "dump"), "DATABASE": ""}
-    done = _process.run(["sh", "-c", INSPECT], cwd=folder, env=env, timeout=30, check=False)
+    done = processes.run(["sh", "-c", INSPECT], cwd=folder, env=env, timeout=30, check=False)
     return done.code, done.stdout.strip()
 
 

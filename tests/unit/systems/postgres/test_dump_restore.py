@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
-from pytest_k8sha.backup.databases.scratch_pod import load_errors
-from pytest_k8sha.kube.execute import Executed
+from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.core import processes
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.transactions import LONGEST_TRANSACTION, WRAPAROUND, Transactions
 
@@ -45,7 +45,7 @@ def test_only_errors_that_lose_data_are_reported(error: str, statement: str, rep
 def test_only_its_own_dumps_need_the_end_marker(text: str, code: int, tmp_path: Path) -> None:
     (tmp_path / "dump").write_text(text)
     env = {"PATH": os.defpath, "DUMP": str(tmp_path / "dump")}
-    assert _process.run(["sh", "-c", scratch.INSPECT], cwd=tmp_path, env=env, timeout=30, check=False).code == code
+    assert processes.run(["sh", "-c", scratch.INSPECT], cwd=tmp_path, env=env, timeout=30, check=False).code == code
 
 
 def test_a_restore_that_stops_early_is_an_error() -> None:

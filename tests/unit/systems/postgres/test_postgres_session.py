@@ -8,10 +8,10 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.databases import discovery
-from pytest_k8sha.databases.engine import Login, Replication
-from pytest_k8sha.probes.stores import SqlRefused
+from pytest_k8sha.core import processes
+from pytest_k8sha.disaster_recovery.databases import discovery
+from pytest_k8sha.disaster_recovery.databases.engine import Login, Replication
+from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.cloudnativepg.failover_settings import SYNCHRONOUS, with_settings
 from pytest_k8sha.systems.postgres.database import ENGINE
 from pytest_k8sha.systems.postgres.psql import CONNECT, Psql
@@ -42,7 +42,7 @@ def test_psql_logs_in_to_its_own_server(variables: dict[str, str], login: Login,
     (tmp_path / "psql").write_text('#!/bin/sh\nprintf %s "$PGUSER|$PGPASSWORD|$PGHOST|$PGPORT"')
     (tmp_path / "psql").chmod(0o755)
     env = {**variables, "PATH": f"{tmp_path}:{os.defpath}"}
-    assert _process.run(login.shell(CONNECT, "postgres", ""), env=env, cwd=tmp_path, timeout=60).stdout == expected
+    assert processes.run(login.shell(CONNECT, "postgres", ""), env=env, cwd=tmp_path, timeout=60).stdout == expected
 
 
 def test_a_rejected_login_says_how_to_name_another() -> None:

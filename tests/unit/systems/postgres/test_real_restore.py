@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.backup.databases.scratch_pod import load_errors
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.kube.execute import Executed
+from pytest_k8sha.clusters.kube.execute import Executed
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import load_errors
 from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.session import PostgresSession
 
@@ -29,7 +29,7 @@ class Server:
     def run(self, script, *arguments):
         user = ["setpriv", "--reuid=nobody", "--clear-groups", "--regid=65534"] if os.getuid() == 0 else []
         env = {"PATH": os.defpath, "HOME": str(self.home), "DUMP": f"{self.home}/dump", "DATABASE": "postgres"}
-        done = _process.run([*user, "sh", "-c", script, "sh", *arguments], cwd=self.home, env=env, timeout=200)
+        done = processes.run([*user, "sh", "-c", script, "sh", *arguments], cwd=self.home, env=env, timeout=200)
         return done.stdout
 
     def sql(self, query):

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.core import processes
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
 from pytest_k8sha.systems.redis import dumps
 
 BODY = b"\xfa\x05ctime\xc2" + (1_790_000_000).to_bytes(4, "little") + b"\xfe\x00\x00\x03key\x05value\xff" + bytes(8)
@@ -36,7 +36,7 @@ def test_inspect(files, code, tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_bytes(content)
     environment = {"PATH": os.environ["PATH"], "DUMP": str(tmp_path / "dump")}
-    done = _process.run(["sh", "-c", scripts().inspect], env=environment, timeout=60, check=False)
+    done = processes.run(["sh", "-c", scripts().inspect], env=environment, timeout=60, check=False)
     assert (done.code, done.stdout) == (code, "" if code else "taken=1790000000\n")
 
 

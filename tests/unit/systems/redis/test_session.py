@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha.databases import discovery
-from pytest_k8sha.databases.engine import Login, Server, Status
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.probes.stores import SqlRefused
-from pytest_k8sha.probes.writes import Record
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.databases import discovery
+from pytest_k8sha.disaster_recovery.databases.engine import Login, Server, Status
+from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.faults.probes.writes import Record
 from pytest_k8sha.systems.redis.client import LOGIN, parse_reply, password_sources
 from pytest_k8sha.systems.redis.database import RedisDatabase, down_after
 from pytest_k8sha.systems.redis.database_engines import DATABASE_ENGINES
@@ -200,7 +200,7 @@ def test_the_password_comes_from_what_the_server_was_started_with(command, line,
     paths = " ".join(path for path in paths.split() if not path.startswith(("/etc", "/usr")))  # this machine's own
     script = Login().shell(f'{LOGIN}printf %s "$REDISCLI_AUTH"', variable, paths)
     environment = {"PATH": f"{tmp_path}:{os.defpath}", "MINE": "from a variable"}
-    assert _process.run(script, env=environment, cwd=tmp_path, timeout=60).stdout == password
+    assert processes.run(script, env=environment, cwd=tmp_path, timeout=60).stdout == password
 
 
 def test_a_password_in_the_command_is_not_sent_to_the_api_server():

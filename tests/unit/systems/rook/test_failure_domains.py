@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
-from pytest_k8sha.workloads.model import ZONE
 
 THREE = {"replicated": {"size": 3}}
 

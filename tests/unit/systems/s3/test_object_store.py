@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha import _clock
-from pytest_k8sha.backup.plan import ObjectStorePlan
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
-from pytest_k8sha.probes.thresholds import check_age
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import check_age
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.s3 import checks as object_store
 from pytest_k8sha.systems.s3.bucket import Care, Folder, Item
 from pytest_k8sha.systems.s3.checks import DAY, StoredBackups
@@ -154,7 +154,7 @@ def test_the_report_of_each_store() -> None:
 def test_only_backups_are_judged(tmp_path: Path) -> None:
     """A checksum beside each dump is no stump, and a log that goes on does not hide that the dumps stopped."""
     plan = ObjectStorePlan(name="s", folder=tmp_path, file="*.sql.gz", min_size=100)
-    now = _clock.epoch()
+    now = clock.epoch()
     for days in (3, 4, 5):
         for name, size, age in ((f"{days}.sql.gz", 1000, days * DAY), (f"{days}.sql.gz.sha256", 64, days * DAY - 60)):
             (tmp_path / name).write_bytes(b"x" * size)

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.lint.stateful.cluster_check import templates
+from pytest_k8sha.rules.lint.containers.cluster_check import templates
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 from pytest_k8sha.systems.thanos import checks
-from pytest_k8sha.workloads.model import Inventory, Workload
-from pytest_k8sha.workloads.resource_checks import resource_rule_of
 from tests.unit.systems.prometheus.linting import codes, custom
 
 BUCKET = "--objstore.config-file=bucket.yml"

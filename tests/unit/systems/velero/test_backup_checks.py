@@ -13,16 +13,16 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha import _process
-from pytest_k8sha._wait import eventually
-from pytest_k8sha.backup import plan
-from pytest_k8sha.backup.manifests.backup import Key
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
-from pytest_k8sha.fleet import recover
-from pytest_k8sha.kube.watch import Event
-from pytest_k8sha.model import Verdict
-from pytest_k8sha.probes.interval import Interval
+from pytest_k8sha.clusters import recover
+from pytest_k8sha.clusters.kube.watch import Event
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.velero import backup_checks as velero
 from pytest_k8sha.systems.velero import expected, hooks, modifiers, server, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
@@ -431,10 +431,10 @@ def test_an_old_answer_about_a_location_is_none(status: dict[str, str], verdict:
 
 def test_plugins_are_ended_after_their_server(tmp_path: Path) -> None:
     """A server that was killed leaves them, and the journal does not have their numbers."""
-    plugin = _process.start(["sh", "-c", "sleep 60; :", tmp_path / "plugins" / server.PLUGIN], die_with_parent=True)
+    plugin = processes.start(["sh", "-c", "sleep 60; :", tmp_path / "plugins" / server.PLUGIN], die_with_parent=True)
     try:
         # The command line is empty until the kernel completes the exec, which can be after `start` returns.
-        eventually(lambda: _process.processes_by_path(tmp_path, programs=server.KIN), what="the plugin", timeout=30)
+        eventually(lambda: processes.processes_by_path(tmp_path, programs=server.KIN), what="the plugin", timeout=30)
         recover._end_process({"place": str(tmp_path), "kin": server.KIN, "pid": None})
         assert plugin.wait(5) is not None
     finally:

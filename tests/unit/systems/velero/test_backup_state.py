@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from ci import systems
-from pytest_k8sha import _clock
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.model import Verdict
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age
 from pytest_k8sha.systems.cloudnativepg import checks as cnpg_backups
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_jobs
@@ -29,7 +29,7 @@ ARCHIVING, LAST_BACKUP = CNPG.each("conditions")
 
 
 def ago(hours: float) -> str:
-    return f"{_clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
+    return f"{clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
 
 
 def obj(kind: str, name: str, hours: float = 999, status: Object | None = None, **spec: Any) -> Object:

@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 
 from ci import systems
-from pytest_k8sha.backup import plan
-from pytest_k8sha.backup.manifests.backup import Key
-from pytest_k8sha.backup.volumes.file_digests import Entry, Tree
-from pytest_k8sha.checks.judge import Judge
-from pytest_k8sha.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.kube import normalize
-from pytest_k8sha.model import Impact, Verdict
+from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.disaster_recovery.backup import plan
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.backup.volumes.file_digests import Entry, Tree
+from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.velero import expected, external_effects, server, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
 from tests.unit.velero_backups import BINDING, CLAIM, RECLAIM, rules, stored, wanted

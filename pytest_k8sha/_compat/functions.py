@@ -1,0 +1,15 @@
+"""Functions of earlier releases that the package no longer uses. `pytest_k8sha._compat.names` refers to them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+def denying(cluster: Any, namespace: str, direction: str) -> list[str]:
+    """The names of the default-deny NetworkPolicies of a namespace for one direction."""
+    return [
+        policy["metadata"]["name"]
+        for policy in cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list(namespace)
+        if direction in (policy["spec"].get("policyTypes") or ["Ingress"])
+        and not (policy["spec"].get("podSelector") or policy["spec"].get(direction.lower()))
+    ]

@@ -1,9 +1,0 @@
-"""Constants of earlier releases that the package no longer uses. `pytest_k8sha._moved.names` refers to them."""
-
-MOST = 4 << 30
-REFERENCES = ("resources", "bases", "components")
-EVERYBODY = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
-SIMULATED = "kwok.x-k8s.io/node"
-NO_NETWORK_POLICY = ("Staged", "MultiNetworkPolicy", "EgressNetworkPolicy")
-PLAN_UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
-THRESHOLD_UNITS = {"ms": 0.001, "s": 1.0, "min": 60.0, "h": 3600.0, "d": 86400.0}

@@ -1,0 +1,1 @@
+"""Creates, finds and deletes the clusters of a run, and provides the `Cluster` that tests use."""

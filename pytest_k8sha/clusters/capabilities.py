@@ -1,0 +1,205 @@
+"""Detects the capabilities of a cluster with a few read requests.
+
+Capabilities are short strings. A check names those that it needs in ``requires``:
+
+``api:GROUP``            the API group is served
+``kind:PLURAL.GROUP``    the resource is served
+``any:POINT``            the ``api_group`` of any item of an extension point is served, such as ``any:service_meshes``
+``nodes:real``           pods really run on at least one node
+``nodes:simulated``      nodes are simulated (KWOK); pods are Running in the API only
+``nodes:copied``         the cluster is a twin: a copy of another cluster
+``nodes:N``              at least N schedulable nodes (written ``nodes>=3`` in ``requires``)
+``zones:N``              at least N zones (``zones>=2``)
+``members:N``            API servers listed in the Endpoints of default/kubernetes (``members>=3``)
+``metrics``              metrics.k8s.io responds
+``faults:…``             faults that the provider can inject, such as ``faults:heartbeat``
+``etcd:…``               the provider's facts about etcd: ``etcd:reachable``, ``etcd:small``
+``storage:etcd``         the data of etcd can be replaced: a restore can be tested
+``can:…``                permissions of this identity, such as ``can:impersonate``
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import apiservers
+from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
+from pytest_k8sha.core.errors import ApiError, K8shaError, UsageError, WaitTimeout
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from pytest_k8sha.clusters.kube.client import Client
+
+ZONE = "topology.kubernetes.io/zone"
+_AT_LEAST = re.compile(r"(nodes|zones|members)>=(\d+)")
+_WORD = re.compile(r"(api|kind|any|nodes|faults|can|audit|admission|etcd|storage):.+|metrics")
+
+UNKNOWN = "it is unknown whether this cluster has it"
+PATIENCE = 10.0
+"""Seconds for which a read is retried that a busy or restarting API server rejected."""
+
+
+@dataclass
+class Capabilities:
+    """The capabilities of one cluster. ``counts`` holds nodes, zones and members; ``problems`` lists probe errors.
+
+    ``unread`` (failed reads) and ``forbidden`` (missing permissions) say why a capability is unknown. Their keys are
+    the prefixes before the colon, such as ``nodes``, or ``api:GROUP`` for an API group whose discovery failed.
+    """
+
+    version: str = ""
+    uid: str = ""
+    known: dict[str, str] = field(default_factory=dict)
+    counts: dict[str, int] = field(default_factory=dict)
+    problems: list[str] = field(default_factory=list)
+    unread: dict[str, str] = field(default_factory=dict)
+    forbidden: dict[str, str] = field(default_factory=dict)
+
+    def missing(self, requires: Iterable[str]) -> list[str]:
+        """Returns the reasons why this cluster does not meet a check's requirements. Empty if it meets them all."""
+        reasons = []
+        for requirement in requires:
+            at_least = _AT_LEAST.fullmatch(requirement)
+            available = self.counts.get(at_least[1], 0) if at_least else 0
+            if available >= int(at_least[2]) if at_least else self._has(requirement):
+                continue
+            unknown = _reason(requirement, self.unread) or _reason(requirement, self.forbidden)
+            if unknown:
+                reasons.append(f"needs {requirement}, and {UNKNOWN}: {unknown}")
+            elif at_least:
+                reasons.append(f"needs {requirement}, and this cluster has {available}")
+            else:
+                reasons.append(f"needs {requirement}, which this cluster does not have")
+        return reasons
+
+    def undecided(self, requires: Iterable[str]) -> list[str]:
+        """Returns the requirements that are unknown because the API server did not answer."""
+        return [
+            requirement for requirement in requires if self.missing([requirement]) and _reason(requirement, self.unread)
+        ]
+
+    def _has(self, requirement: str) -> bool:
+        return requirement in self.known or any(f"api:{group}" in self.known for group in alternatives(requirement))
+
+    def as_dict(self) -> dict[str, str]:
+        return {**self.known, **{name: str(count) for name, count in self.counts.items()}}
+
+
+def alternatives(requirement: str) -> list[str]:
+    """Returns the API groups that meet a requirement ``any:POINT``; an empty list for any other requirement."""
+    family, _, point = requirement.partition(":")
+    return [item.api_group for item in ExtensionPoint[Any](point)] if family == "any" else []
+
+
+def check_words(requires: Iterable[str]) -> None:
+    """Raises `UsageError` for a requirement that no cluster could ever have."""
+    for requirement in requires:
+        if not (_AT_LEAST.fullmatch(requirement) or _WORD.fullmatch(requirement)):
+            examples = ["nodes:real", "zones>=2", "metrics", "api:GROUP", "kind:PLURAL.GROUP", "faults:heartbeat"]
+            raise UsageError("unknown requirement of a check", value=requirement, allowed=examples)
+
+
+def remedy(requires: Iterable[str]) -> str | None:
+    """Returns a remedy with a cluster spec that meets the requirements, or None if no provider can create one."""
+    real = "nodes:real" in requires
+    counts = [match for match in map(_AT_LEAST.fullmatch, requires) if match and not (real and match[1] == "members")]
+    if not real and not counts:
+        return None
+    options = "".join(f",{match[1]}={match[2]}" for match in counts)
+    return f"NAME={'kind' if real else 'local'}{options} creates such a cluster"
+
+
+def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:
+    """Probes with reads and access reviews only. Anything unreadable is listed as a problem, never assumed.
+
+    Raises `TransportError` or `ApiError` if not even the version can be read.
+    """
+    capabilities = Capabilities(version=str(client.get("/version").get("gitVersion", "")))
+    capabilities.known.update(provided)
+    for step, prefixes in _STEPS.items():
+        try:
+            eventually(partial(step, client, capabilities), what=step.__name__, timeout=PATIENCE, accept=lambda _: True)
+        except K8shaError as error:
+            problem = error.__cause__ if isinstance(error, WaitTimeout) and error.__cause__ else error
+            capabilities.problems.append(str(problem))
+            denied = isinstance(problem, ApiError) and problem.status == 403
+            (capabilities.forbidden if denied else capabilities.unread).update(dict.fromkeys(prefixes, str(problem)))
+    return capabilities
+
+
+def _reason(need: str, reasons: Mapping[str, str]) -> str:
+    """Returns the reason why a capability is unknown; empty if it is known."""
+    if groups := alternatives(need):
+        return next(filter(None, (_reason(f"api:{group}", reasons) for group in groups)), "")
+    family, _, name = need.partition(":")
+    family = family.partition(">=")[0]
+    group = name.partition(".")[2] if family == "kind" else name
+    return reasons.get(family) or reasons.get(f"api:{group}", "")
+
+
+def _identity(client: Client, capabilities: Capabilities) -> None:
+    capabilities.uid = client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
+
+
+def _groups(client: Client, capabilities: Capabilities) -> None:
+    for kind in client.discovery.preferred:
+        capabilities.known.setdefault(f"api:{kind.group or 'core'}", "served")
+        capabilities.known.setdefault(f"kind:{kind.qualified}", "served")
+    for name, reason in client.discovery.unavailable.items():
+        capabilities.problems.append(f"{name}: {reason}")
+        capabilities.unread[f"api:{name.partition('/')[0]}"] = f"{name}: {reason}"
+
+
+def _metrics(client: Client, capabilities: Capabilities) -> None:
+    if "api:metrics.k8s.io" in capabilities.known:
+        client.get("/apis/metrics.k8s.io/v1beta1/nodes")
+        capabilities.known["metrics"] = "metrics.k8s.io answers"
+
+
+def _nodes(client: Client, capabilities: Capabilities) -> None:
+    nodes: list[dict[str, Any]] = client.resource("v1", "Node").list()
+    usable = [n for n in nodes if not n.get("spec", {}).get("unschedulable")]
+    zones = {n["metadata"].get("labels", {}).get(ZONE) for n in usable} - {None}
+    simulated = [n for n in nodes if is_simulated(n)]
+    capabilities.counts.update(nodes=len(usable), zones=len(zones))
+    if simulated:
+        capabilities.known["nodes:simulated"] = f"{len(simulated)} nodes are simulated by KWOK"
+    if len(nodes) > len(simulated):
+        capabilities.known["nodes:real"] = f"{len(nodes) - len(simulated)} nodes run pods"
+
+
+def _members(client: Client, capabilities: Capabilities) -> None:
+    capabilities.counts["members"] = len(apiservers.endpoints(client))
+
+
+def _permissions(client: Client, capabilities: Capabilities) -> None:
+    permissions = {
+        "impersonate": ("", "users", "impersonate"),
+        "approve": ("certificates.k8s.io", "certificatesigningrequests", "update"),
+    }
+    for name, (group, resource, verb) in permissions.items():
+        body = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectAccessReview",
+            "spec": {"resourceAttributes": {"group": group, "resource": resource, "verb": verb}},
+        }
+        answer = client.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body=body)
+        if answer.get("status", {}).get("allowed"):
+            capabilities.known[f"can:{name}"] = "SelfSubjectAccessReview"
+
+
+_STEPS: dict[Callable[[Client, Capabilities], None], tuple[str, ...]] = {
+    _identity: (),
+    _groups: ("api", "kind"),
+    _metrics: ("metrics",),
+    _nodes: ("nodes", "zones"),
+    _members: ("members",),
+    _permissions: ("can",),
+}
+"""Maps each detection step to the capability prefixes that it determines."""

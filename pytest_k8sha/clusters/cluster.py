@@ -1,0 +1,410 @@
+"""The API through which tests and checks use one cluster."""
+
+from __future__ import annotations
+
+import base64
+import sys
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.capabilities import Capabilities, probe
+from pytest_k8sha.clusters.faults import journalled
+from pytest_k8sha.clusters.journalled_storage import JournalledStorage
+from pytest_k8sha.clusters.kube import foreign_requests, kubeconfig
+from pytest_k8sha.clusters.kube.client import Client
+from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.retries import Retries
+from pytest_k8sha.clusters.resilience_verbs import ResilienceVerbs
+from pytest_k8sha.clusters.setup_verbs import SetupVerbs
+from pytest_k8sha.clusters.verbs.images import replaced
+from pytest_k8sha.clusters.verbs.node_images import NodeImages
+from pytest_k8sha.clusters.verbs.sources import read
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.core.lazy import cached_property
+from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, Run, nonce
+from pytest_k8sha.core.safety.guard import Guard
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from kubernetes.client import ApiClient
+
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.etcd import Etcd
+    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.providers.base import ClusterState, Faults, Issuer, Provider, Storage
+    from pytest_k8sha.clusters.verbs.sources import Source
+    from pytest_k8sha.core.safety.journal import Journal
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+TOKEN_SPEC = {"expirationSeconds": 3600}
+
+NAMESPACE_DEADLINE = 120.0
+"""Seconds to wait for a namespace to be deleted. Its controller retries only after half of the pods' grace period, so a
+namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
+
+
+class Cluster(ResilienceVerbs, SetupVerbs):
+    """A cluster of the fleet, used as its administrator; `user` and `service_account` give other identities.
+
+    Everything is read on first use. With ``ends`` the cluster and its objects are deleted after the run, so the journal
+    holds only changes outside it.
+    """
+
+    def __init__(
+        self,
+        state: ClusterState,
+        provider: Provider,
+        *,
+        run: Run,
+        private: Path,
+        journal: Journal | None = None,
+        ends: bool = False,
+        ceiling: Impact | None = None,
+        metadata_service: str | None = None,
+    ) -> None:
+        self.state = state
+        self.provider = provider
+        self.run = run
+        self.journal = journal
+        self._private = private
+        self.retries = Retries()
+        self.ceiling = state.ceiling if ceiling is None else ceiling
+        self.metadata_service = metadata_service or (NOWHERE if state.made else METADATA_SERVICE)
+        """The address of the cloud's metadata service, or `NOWHERE`. A cluster that was created for a run is not in a
+        cloud, so the usual address would reach the metadata service of this machine."""
+        # The guard may look up a namespace's owner before the client exists, so it gets the client lazily.
+        self.guard = Guard(
+            cluster=state.name,
+            ceiling=self.ceiling,
+            run=run,
+            journal=None if ends else journal,
+            look=lambda namespace: self.client.look(namespace),
+        )
+
+    @property
+    def name(self) -> str:
+        return self.state.name
+
+    @property
+    def private(self) -> Path:
+        """A folder (0700) for keys that must be files."""
+        return self._private
+
+    @property
+    def only_read(self) -> bool:
+        """Whether this is an existing cluster on which the run cannot change anything."""
+        return not self.state.made and self.ceiling < Impact.EXERCISE
+
+    def __repr__(self) -> str:
+        return f"<Cluster {self.name}, {self.state.provider}, up to {self.ceiling}>"
+
+    @cached_property
+    def client(self) -> Client:
+        """The administrator's client. Raises `UsageError` if the impact ceiling is raised without the matching uid."""
+        context = kubeconfig.load(self.state.kubeconfig or None, self.state.context or None)
+        client = Client(
+            context.connector(self._private),
+            guard=self.guard,
+            private=self._private,
+            who="administrator",
+        )
+        client.retries = self.retries
+        if not self.state.made and self.ceiling > Impact.REHEARSE:
+            # A context's name may point to another cluster tomorrow; its uid does not.
+            expected_uid = self.state.options.get("uid")
+            actual_uid = client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
+            if expected_uid != actual_uid:
+                raise UsageError(
+                    f"cluster {self.name} needs its matching uid for the impact ceiling {self.ceiling}",
+                    value=expected_uid,
+                    remedy=f"if this is the intended cluster, add uid={actual_uid}",
+                )
+        self.guard.uid = self.state.details.get("uid", "")
+        return client
+
+    @cached_property
+    def kubeconfig(self) -> Path:
+        """A kubeconfig of this cluster for other programs. If the cluster outlives the run or has a lower impact
+        ceiling, their requests pass through the guard like those of a test."""
+        if self.ceiling is Impact.DISRUPT and self.guard.journal is None:
+            return Path(self.state.kubeconfig)
+        from pytest_k8sha.clusters.kube.api_proxy import ApiProxy
+
+        path = self._private / nonce(f"kubeconfig-{self.name}")
+        ApiProxy(self.client).write_kubeconfig(path, self.name)
+        return path
+
+    @cached_property
+    def api_client(self) -> ApiClient:
+        """A client for the `kubernetes` package: ``CoreV1Api(cluster.api_client)``."""
+        # Certificates are enough: clusters with other credentials are reached through the proxy, which needs none.
+        return foreign_requests.observed(kubeconfig.load(self.kubeconfig).connector(self._private)(), self.client)
+
+    @cached_property
+    def capabilities(self) -> Capabilities:
+        """The capabilities of the cluster, detected once."""
+        capabilities = probe(self.client, self.provider.capabilities(self.state))
+        self.guard.uid = capabilities.uid
+        return capabilities
+
+    @cached_property
+    def snapshot(self) -> Snapshot:
+        """A cache for read-only checks, which lists each kind only once."""
+        return Snapshot(self.client)
+
+    @property
+    def kinds(self) -> list[Kind]:
+        """Every resource of the cluster, in the version that the server prefers."""
+        return self.client.discovery.preferred
+
+    def resource(self, api_version: str, kind: str) -> Resource:
+        return self.client.resource(api_version, kind)
+
+    @cached_property
+    def faults(self) -> Faults:
+        """The faults that can be injected. If the cluster outlives the run, each is journalled before injection.
+
+        Raises `NotEvaluated` if the provider injects none, or the impact ceiling is below *disrupt*.
+        """
+        faults = self.provider.faults(self.state)
+        if faults is None:
+            raise NotEvaluated(f"the provider {self.state.provider} of cluster {self.name} injects no faults")
+        if self.ceiling < Impact.DISRUPT:
+            raise NotEvaluated(f"the impact ceiling of {self.name} is {self.ceiling}; faults need disrupt")
+        return journalled(self.name, faults, self.guard.journal) if self.guard.journal else faults
+
+    @cached_property
+    def etcd(self) -> Etcd:
+        """The members of the cluster's etcd, each queried directly.
+
+        Raises `NotEvaluated` if the provider cannot reach them.
+        """
+        from pytest_k8sha.clusters.kube.etcd import Etcd
+
+        access = self.provider.etcd(self.state)
+        if access is None:
+            raise NotEvaluated(f"the provider {self.state.provider} of cluster {self.name} cannot reach etcd")
+        return Etcd(access, self.ceiling)
+
+    @cached_property
+    def storage(self) -> Storage:
+        """The cluster's etcd, whose data can be replaced. A replacement is journalled like a fault.
+
+        Raises `NotEvaluated` if the provider does not support it, on a cluster that k8sha did not create, and below the
+        impact ceiling *disrupt*: a restore discards everything written since the snapshot.
+        """
+        find = getattr(self.provider, "storage", None)  # a plugin's provider may predate this method
+        storage: Storage | None = find(self.state) if find else None
+        if storage is None:
+            raise NotEvaluated(f"the provider {self.state.provider} of cluster {self.name} cannot replace etcd data")
+        if not self.state.made or self.ceiling < Impact.DISRUPT:
+            origin = "was created by k8sha" if self.state.made else "was not created by k8sha"
+            raise NotEvaluated(
+                f"cluster {self.name} {origin} and has the impact ceiling {self.ceiling}; "
+                "a restore needs a cluster that k8sha created, with the ceiling disrupt"
+            )
+        return JournalledStorage(self.name, storage, self.guard.journal) if self.guard.journal else storage
+
+    def user(self, name: str, groups: tuple[str, ...] = ()) -> Client:
+        """Returns a client with a real client certificate for the user, signed by the provider's CA if it has one, else
+        through a CertificateSigningRequest. Impersonates the user if the impact ceiling allows no certificate."""
+        issuer: Issuer | None = self.provider.issuer(self.state)
+        if issuer is not None:
+            certificate, key = issuer.issue(name, groups)
+            return self.client.with_certificate(certificate, key, who=name)
+        if self.ceiling >= Impact.EXERCISE and "can:approve" in self.capabilities.known:
+            certificate, key = self._signed(name, groups)
+            return self.client.with_certificate(certificate, key, who=name)
+        # Users of a real cluster are always in this group; impersonation does not add it.
+        return self.client.impersonate(name, (*groups, "system:authenticated"))
+
+    def service_account(self, name: str, namespace: str) -> Client:
+        """Returns a client with a real token of the service account, valid for one hour. Impersonates the service
+        account if the impact ceiling is below *exercise*."""
+        username = f"system:serviceaccount:{namespace}:{name}"
+        if self.ceiling < Impact.EXERCISE:
+            groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated")
+            return self.client.impersonate(username, groups)
+        answer = self.client.request(
+            "POST",
+            f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token",
+            body={"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": dict(TOKEN_SPEC)},
+        )
+        return self.client.with_token(answer["status"]["token"], who=username)
+
+    @cached_property
+    def node_images(self) -> NodeImages:
+        """The images that this process copies to the nodes."""
+        return NodeImages(self.provider, self.state, self.ceiling)
+
+    def load_image(self, image: str, build: str | Path | None = None) -> None:
+        """Copies an image from the local container engine to the nodes. With ``build`` it is first built from the
+        Dockerfile in that folder. Images that a manifest names are copied automatically when it is applied."""
+        self.node_images.load(image, Path(build) if build else None)
+
+    def apply(
+        self,
+        manifests: Source | Iterable[Source],
+        namespace: str = "",
+        *,
+        images: Mapping[str, str] | None = None,
+        **values: Any,
+    ) -> list[Object]:
+        """Applies dictionaries, files, folders, kustomizations and Helm charts with server-side apply. Each object is
+        labelled and journalled. Dictionaries are applied in the given order. Paths are relative to the calling file, or
+        to the working directory. An object without a namespace gets ``namespace``, else the test's, else ``default``.
+
+        ``images`` overrides container images; ``values`` fill ``${name}`` in files, and are the values of a chart. An
+        image that the manifests name and the local engine has is copied to the nodes first. Before it applies a custom
+        resource, it waits until a CustomResourceDefinition among the objects is served.
+
+        Raises `FileProblems` before anything is sent, `ApiError` for the first rejected object, and `WaitTimeout` if a
+        new kind is not served in time.
+        """
+        caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - relative paths start at the caller's file
+
+        def release_namespace() -> str:
+            return namespace or self._default_namespace()
+
+        objects = read(
+            manifests, folders=[caller, Path.cwd()], namespace=release_namespace, values=values, client=self.client
+        )
+        return self._apply(replaced(objects, images) if images else objects, namespace)
+
+    def _default_namespace(self) -> str:
+        return self.namespace if self.test_namespace else "default"
+
+    def _apply(self, manifests: list[dict[str, Any]], namespace: str) -> list[Object]:
+        self.node_images.load_named(manifests)
+        applied: list[Object] = []
+        for manifest in manifests:
+            try:
+                target = self.client.resource(manifest["apiVersion"], manifest["kind"])
+            except NotEvaluated:
+                self.await_kinds(self._definitions_of(manifest))
+                target = self.client.resource(manifest["apiVersion"], manifest["kind"])
+            object_namespace = (manifest["metadata"].get("namespace") or namespace) if target.kind.namespaced else ""
+            if target.kind.namespaced and not object_namespace:
+                object_namespace = self._default_namespace()
+            applied.append(target.apply(manifest, object_namespace))
+            if object_namespace and self.note_namespace:
+                self.note_namespace(object_namespace)
+                self.applied_objects.add(applied[-1])
+        self.snapshot.forget()
+        return applied
+
+    def _definitions_of(self, manifest: Mapping[str, Any]) -> list[Object]:
+        """Returns the CustomResourceDefinition of an object's kind. It may have just been created: by these manifests,
+        earlier ones, or another program."""
+        kind = manifest["apiVersion"].rpartition("/")[0], manifest["kind"]
+        try:
+            definitions = self.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").list()
+        except ApiError as error:
+            if error.status != 403:
+                raise
+            return []
+        return [d for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind]
+
+    def await_kinds(self, definitions: Iterable[Mapping[str, Any]], timeout: float = 60.0) -> None:
+        """Waits until the kinds of these CustomResourceDefinitions are served, which can take a moment. ``timeout`` is
+        in seconds. Raises `WaitTimeout`."""
+        new_kinds = {(definition["spec"]["group"], definition["spec"]["names"]["kind"]) for definition in definitions}
+
+        def served() -> bool:
+            self.client.discovery.forget()
+            return new_kinds <= {(kind.group, kind.kind) for kind in self.kinds}
+
+        eventually(served, what="the new kinds are served", timeout=timeout)
+
+    def create_namespace(self, prefix: str = "k8sha", labels: Mapping[str, str] | None = None) -> str:
+        """Creates a namespace for the run and returns its name. Waits until its default service account exists, so that
+        pods can be created."""
+        name = nonce(prefix)
+        body = {"metadata": {"name": name, "labels": dict(labels or {})}}
+        self.resource("v1", "Namespace").create(body)
+        self.await_namespace(name)
+        return name
+
+    def announce_namespaces(self, names: Iterable[str]) -> None:
+        """Journals namespaces that a controller is about to create for this run."""
+        if self.guard.journal:
+            paths = [{"path": f"/api/v1/namespaces/{name}", "kind": "Namespace", "generate": ""} for name in names]
+            shared = {"cluster": self.name, "uid": self.guard.uid}
+            self.guard.journal.intents("object", [{**shared, **entry} for entry in paths])
+
+    def claim_namespace(self, name: str) -> None:
+        """Labels a namespace that was created for this run, so that all its processes treat it as their own."""
+        self.guard.claim(name)
+        self.resource("v1", "Namespace").patch(name, {"metadata": {"labels": self.run.labels}})
+
+    def await_namespace(self, name: str) -> None:
+        """Waits until pods can run in the namespace: the controller manager has created the default service account,
+        and the ConfigMap that is mounted with every token."""
+        for kind, default in (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")):
+            read = partial(self.resource("v1", kind).get, default, name)
+            eventually(read, what=f"the {kind} {default} of {name} exists", timeout=120, interval=0.05)
+
+    def delete_namespace(self, name: str, *, wait: bool = True) -> None:
+        """Deletes a namespace of the run. Raises `EnvironmentFailure` with the remaining resources if it is stuck.
+
+        Refuses a namespace that the run did not create, whatever the ceiling.
+        """
+        if not self.guard.owns(name):
+            raise UsageError("this namespace was not created by the run and will not be deleted", value=name)
+        namespaces = self.resource("v1", "Namespace")
+        try:
+            namespaces.delete(name)
+        except ApiError as error:
+            if error.status == 404:
+                return
+            raise
+        if not wait:
+            return
+        try:
+            eventually(
+                lambda: namespaces.find(name) is None,
+                what=f"namespace {name} is gone",
+                timeout=NAMESPACE_DEADLINE,
+                describe=lambda _: "it still exists",
+            )
+        except WaitTimeout as error:
+            raise EnvironmentFailure(
+                f"namespace {name} is stuck after {error.waited:.0f} s: {self.remains(name)}",
+                remedy="remove the finalizers named here if their controller is gone",
+            ) from error
+
+    def remains(self, namespace: str) -> str:
+        """Returns what blocks the deletion of a namespace, from its status conditions."""
+        namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
+        conditions = namespace_object.get("status", {}).get("conditions") or []
+        messages = [c.get("message", "") for c in conditions if c.get("status") == "True"]
+        return "; ".join(filter(None, messages)) or f"finalizers {namespace_object.get('spec', {}).get('finalizers')}"
+
+    def _signed(self, user: str, groups: tuple[str, ...]) -> tuple[str, str]:
+        from pytest_k8sha.clusters.kube.csr import signing_request
+
+        key, request = signing_request(user, groups)
+        csrs = self.resource("certificates.k8s.io/v1", "CertificateSigningRequest")
+        spec = {
+            "request": base64.b64encode(request.encode()).decode(),
+            "signerName": "kubernetes.io/kube-apiserver-client",
+            "expirationSeconds": 3600,
+            "usages": ["client auth"],
+        }
+        csr = csrs.create({"metadata": {"name": nonce("k8sha-user")}, "spec": spec})
+        name = csr["metadata"]["name"]
+        try:
+            condition = {"type": "Approved", "status": "True", "reason": "k8sha", "message": f"run {self.run.id}"}
+            csrs.replace({**csr, "status": {"conditions": [condition]}}, subresource="approval")
+            signed = eventually(
+                lambda: csrs.get(name).get("status", {}).get("certificate", ""),
+                what=f"the certificate of {user} is signed",
+                timeout=60.0,
+            )
+        finally:
+            csrs.delete(name)
+        return base64.b64decode(signed).decode(), key

@@ -1,0 +1,72 @@
+"""Faults that are journalled before injection, so that `k8sha recover` can undo them after a crash."""
+
+from __future__ import annotations
+
+import inspect
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+
+from pytest_k8sha.clusters.providers.base import Faults, SupportsPartitions
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.safety.journal import Journal
+
+
+class _Target(NamedTuple):
+    """The journal's name for a fault's target, and the methods of `Faults` that inject and undo its faults."""
+
+    name: str
+    inject: tuple[str, ...]
+    undo: tuple[str, ...] = ()
+
+
+_TARGETS = (
+    _Target("heartbeat of {node}", ("stop_heartbeat",), ("resume_heartbeat",)),
+    _Target("kubelet of {node}", ("stop_kubelet",), ("start_kubelet",)),
+    # The kubelet starts a killed container again by itself.
+    _Target(
+        "container {container} on {node}", ("kill_container", "freeze_container"), ("kill_container", "thaw_container")
+    ),
+    _Target("network of {node} {pod}", ("partition",), ("rejoin",)),
+    _Target("{component}", ("stop", "kill", "freeze"), ("start", "thaw")),
+    _Target("links of {component}", ("cut", "delay"), ("mend",)),
+    _Target("certificate of {component}", ("certify",)),
+    _Target("space of {component}", ("fill",), ("relieve",)),
+)
+
+
+def journalled(cluster: str, faults: Faults, journal: Journal) -> Faults:
+    """Wraps the faults so that each is journalled before injection."""
+    return cast("Faults", JournalledFaults(cluster, faults, journal))
+
+
+class JournalledFaults:
+    """The faults of one cluster, with every method of `pytest_k8sha.clusters.providers.base.Faults`."""
+
+    def __init__(self, cluster: str, faults: Faults, journal: Journal) -> None:
+        self._cluster, self._faults, self._journal = cluster, faults, journal
+        self._open: dict[tuple[str, int], list[int]] = {}
+
+    def __getattr__(self, name: str) -> Any:
+        method = getattr(self._faults, name)
+        target = next((target for target in _TARGETS if name in (*target.inject, *target.undo)), None)
+        if target is None:
+            return method
+        signature = inspect.signature(getattr(Faults, name, None) or getattr(SupportsPartitions, name))
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            arguments = signature.bind(self, *args, **kwargs).arguments
+            on, member = target.name.format_map(arguments), arguments.get("member", 0)
+            if name in target.inject:
+                number = self._journal.intent("fault", cluster=self._cluster, on=on, member=member)
+                self._open.setdefault((on, member), []).append(number)
+            result = method(*args, **kwargs)
+            if name in target.undo:
+                self._journal.gone(self._open.pop((on, member), []))
+            return result
+
+        return call
+
+    def heal(self) -> None:
+        self._faults.heal()
+        self._journal.gone([number for numbers in self._open.values() for number in numbers])
+        self._open.clear()

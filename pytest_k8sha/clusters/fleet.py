@@ -1,0 +1,109 @@
+"""The fleet: the named clusters of a run, used together or one by one."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.providers.base import ClusterState
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.clusters.spec import TenantOrder
+
+
+class Fleet(Mapping[str, Cluster]):
+    """``fleet["east"]`` is a `Cluster`. `open` reads it from the files of `pytest_k8sha.clusters.provisioner.provide`.
+
+    ``broken`` holds the clusters that did not start, with the reason. Looking one up raises `Inconclusive`.
+    """
+
+    def __init__(self, clusters: Mapping[str, Cluster], broken: Mapping[str, str], orders: Mapping[str, FleetEntry]):
+        self._clusters = dict(clusters)
+        self.broken = dict(broken)
+        self.orders = dict(orders)
+
+    @classmethod
+    def open(cls, folder: RunFolder, registry: Registry) -> Fleet:
+        """Opens the fleet of a run. Any process of the run may call this."""
+        clusters, broken, orders = {}, {}, {}
+        for name, data in json.loads(folder.fleet_file.read_text())["clusters"].items():
+            entry = FleetEntry(**data)
+            orders[name] = entry
+            if entry.problem:
+                broken[name] = entry.problem
+                continue
+            state = ClusterState.load(Path(entry.place))
+            cluster = Cluster(
+                state,
+                registry.get(state.provider),
+                run=folder.run,
+                private=folder.private,
+                journal=folder.journal,
+                ends=state.made and not entry.reused,  # the journal already lists the cluster
+                ceiling=Impact.parse(entry.ceiling) if entry.ceiling else None,
+                metadata_service=entry.metadata_service,
+            )
+            clusters[name] = cluster
+        return cls(clusters, broken, orders)
+
+    def __getitem__(self, name: str) -> Cluster:
+        if name in self._clusters:
+            return self._clusters[name]
+        if name in self.broken:
+            raise Inconclusive(f"cluster {name} is unavailable: {self.broken[name]}")
+        raise UsageError("the fleet has no such cluster", value=name, allowed=[*self._clusters, *self.broken])
+
+    def __contains__(self, name: object) -> bool:
+        """Returns False for a cluster that did not start. Looking that cluster up raises an error with the reason."""
+        return name in self._clusters
+
+    def lose(self, name: str, problem: str) -> None:
+        """Marks a cluster as ``broken``."""
+        del self._clusters[name]
+        self.broken[name] = self.orders[name].problem = problem
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._clusters)
+
+    def __len__(self) -> int:
+        return len(self._clusters)
+
+
+class FleetEntry:
+    """The origin of one of the run's clusters, stored in ``fleet.json``."""
+
+    def __init__(
+        self,
+        place: str = "",
+        problem: str = "",
+        ceiling: str | None = None,
+        reused: bool = False,  # noqa: FBT001, FBT002 - always passed by keyword
+        apply: list[str] | None = None,
+        tenants: list[TenantOrder | dict[str, object]] | None = None,
+        restore: str = "",
+        metadata_service: str | None = None,
+        images: list[str] | None = None,
+        build: dict[str, str] | None = None,
+    ) -> None:
+        from pytest_k8sha.clusters.spec import TenantOrder
+
+        self.place = place
+        self.problem = problem
+        self.ceiling = ceiling
+        self.reused = reused
+        self.apply = list(apply or [])
+        self.images = list(images or [])
+        self.build = dict(build or {})
+        self.restore = restore
+        self.metadata_service = metadata_service
+        self.tenants = [t if isinstance(t, TenantOrder) else TenantOrder.model_validate(t) for t in tenants or []]
+
+    def as_dict(self) -> dict[str, object]:
+        return {**vars(self), "tenants": [t.model_dump(mode="json") for t in self.tenants]}

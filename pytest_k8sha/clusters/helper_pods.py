@@ -1,0 +1,192 @@
+"""The life cycle of the pods that checks run: create them, wait for them, explain why they do not start, delete them.
+
+The client's guard labels each pod and records it in the journal before it is created, so the end of the run, or
+``k8sha recover``, deletes any pod that is left behind.
+"""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import (
+    container_statuses,
+    is_being_deleted,
+    is_ready,
+    name_of,
+    value_at,
+    waiting_reason,
+)
+from pytest_k8sha.clusters.verbs.failures import in_crash_loop
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.errors import K8shaError
+
+    StartError = Callable[[Object, str], K8shaError]
+    """Builds the error for a pod that cannot start, from the pod and the reason."""
+
+    TimeoutFailure = Callable[[WaitTimeout, list[Object]], K8shaError]
+    """Builds the error for a wait that timed out, from the timeout and all pods as they were last read."""
+
+_START_FAILURES = {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerError"}
+
+
+def create(client: Client, manifest: Object) -> Object:
+    """Creates a pod as ``client``, in the namespace of its manifest. Raises `ApiError` if it is denied."""
+    return client.resource("v1", "Pod").create(manifest)
+
+
+def delete(cluster: Cluster, pods: Iterable[Object]) -> None:
+    """Deletes the pods immediately, ignoring those that no longer exist."""
+    for pod in pods:
+        cluster.resource("v1", "Pod").delete(*_location(pod), grace=0, missing_ok=True)
+
+
+@contextmanager
+def created(
+    cluster: Cluster, manifests: Iterable[Object], namespace: str = "", *, client: Client | None = None
+) -> Iterator[list[Object]]:
+    """Creates the pods as ``client`` (default: the administrator), and deletes them after the block. ``namespace``
+    defaults to that of each manifest. If a pod is denied, deletes the earlier ones and raises `ApiError`."""
+    resource = (client or cluster).resource("v1", "Pod")
+    pods: list[Object] = []
+    try:
+        for manifest in manifests:
+            pods.append(resource.create(manifest, namespace))  # noqa: PERF401 - keeps the earlier pods after an error
+        yield pods
+    finally:
+        delete(cluster, pods)
+
+
+def reference(name: str, namespace: str) -> Object:
+    """Returns an object that identifies a pod to the other functions of this module."""
+    return {"metadata": {"name": name, "namespace": namespace}}
+
+
+def refresh(cluster: Cluster, pod: Object) -> Object:
+    """Returns the current state of a pod. Raises `ApiError` if it no longer exists."""
+    return cluster.resource("v1", "Pod").get(*_location(pod))
+
+
+def surviving(cluster: Cluster, pod: Object) -> Object | None:
+    """Returns the current state of a pod; None if it was deleted or replaced, or is being deleted."""
+    current = cluster.resource("v1", "Pod").find(*_location(pod))
+    if current is None or current["metadata"]["uid"] != pod["metadata"]["uid"] or is_being_deleted(current):
+        return None
+    return current
+
+
+def _location(pod: Object) -> tuple[str, str]:
+    return name_of(pod), pod["metadata"]["namespace"]
+
+
+def wait_for(
+    cluster: Cluster,
+    pods: Sequence[Object],
+    *,
+    what: str,
+    timeout: float,
+    until: Callable[[Object], bool] = is_ready,
+    start_error: StartError | None = None,
+    timeout_error: TimeoutFailure | None = None,
+    interval: float = 0.1,
+    growth: float = 1.5,
+) -> list[Object]:
+    """Returns the pods, in the same order, once ``until`` has been true for each. Such a pod is not read again.
+
+    With ``start_error``, a pod that cannot start ends the wait with that error. A timeout raises ``timeout_error``, or
+    else a `WaitTimeout` that explains each pending pod. The other arguments, and the errors that are retried, are those
+    of `eventually`.
+    """
+    latest: dict[int, Object] = {}
+
+    def read() -> list[Object]:
+        for index, pod in enumerate(pods):
+            if index not in latest or not until(latest[index]):
+                latest[index] = refresh(cluster, pod)
+        return list(latest.values())
+
+    return _wait(
+        read, len(pods), until, start_error, timeout_error, what=what, timeout=timeout, interval=interval, growth=growth
+    )
+
+
+def wait_for_selected(
+    cluster: Cluster,
+    namespaces: Collection[str],
+    selector: str,
+    *,
+    count: int,
+    what: str,
+    timeout: float,
+    interval: float,
+    start_error: StartError | None = None,
+    timeout_error: TimeoutFailure | None = None,
+) -> list[Object]:
+    """Like `wait_for`, for the pods that match a label selector. Returns the ready ones once there are ``count``."""
+    resource = cluster.resource("v1", "Pod")
+
+    def read() -> list[Object]:
+        return [pod for namespace in namespaces for pod in resource.list(namespace, labels=selector)]
+
+    return _wait(read, count, is_ready, start_error, timeout_error, what=what, timeout=timeout, interval=interval)
+
+
+def _wait(
+    read: Callable[[], list[Object]],
+    count: int,
+    until: Callable[[Object], bool],
+    start_error: StartError | None,
+    timeout_error: TimeoutFailure | None,
+    **timing: Any,
+) -> list[Object]:
+    latest: list[Object] = []
+
+    def poll() -> list[Object]:
+        latest[:] = read()
+        for pod in latest:
+            if start_error and (reason := start_failure(pod)):
+                raise start_error(pod, reason)
+        return [pod for pod in latest if until(pod)]
+
+    def describe(_: object) -> str:
+        return ", ".join(f"pod {name_of(pod)} ({explain(pod)})" for pod in latest if not until(pod))
+
+    try:
+        return eventually(poll, accept=lambda done: len(done) >= count, describe=describe, **timing)
+    except WaitTimeout as error:
+        if timeout_error:
+            raise timeout_error(error, latest) from error
+        raise
+
+
+def start_failure(pod: Mapping[str, Any]) -> str:
+    """Returns the kubelet's reason why the pod cannot start; empty while it still may."""
+    for status in container_statuses(pod):
+        waiting = value_at(status, "state.waiting") or {}
+        if waiting.get("reason") in _START_FAILURES:
+            return f"{waiting['reason']}: {waiting.get('message', '')}"
+        if in_crash_loop(status):
+            ended = value_at(status, "lastState.terminated") or {}
+            return f"it ends with code {ended.get('exitCode')}: {ended.get('message') or ended.get('reason', '')}"
+    return ""
+
+
+def status_summary(pod: Mapping[str, Any]) -> str:
+    """Returns the pod's phase and the messages of its conditions that are not true, in at most 300 characters."""
+    status = pod.get("status") or {}
+    messages = [c.get("message", "") for c in status.get("conditions") or [] if c.get("status") != "True"]
+    return "; ".join(filter(None, [status.get("phase", ""), *messages]))[:300]
+
+
+def explain(pod: Mapping[str, Any]) -> str:
+    """Returns why a pod is not ready: its `status_summary`, and what the kubelet reports of the pod or a container."""
+    reason = start_failure(pod) or waiting_reason(pod) or value_at(pod, "status.message")
+    return "; ".join(filter(None, [status_summary(pod), reason]))

@@ -1,0 +1,45 @@
+"""Detects names that point to the same cluster. A cluster is identified by the uid of its kube-system namespace."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+
+class DuplicateCluster(UsageError):
+    """Two names point to the same cluster."""
+
+    def __init__(self, name: str, other: str) -> None:
+        super().__init__(
+            f"{name} is the same cluster as {other}",
+            remedy="correct the one that points to the wrong cluster, or remove it",
+        )
+
+
+def duplicates(uids: Mapping[str, str]) -> dict[str, str]:
+    """Maps each duplicate name to the earlier name of the same cluster. An empty uid is unknown, and not a
+    duplicate."""
+    first: dict[str, str] = {}
+    return {name: other for name, uid in uids.items() if uid and (other := first.setdefault(uid, name)) != name}
+
+
+def distinct(clusters: Mapping[str, Cluster]) -> None:
+    """Verifies that every name points to a different cluster.
+
+    Raises `DuplicateCluster`, and `Inconclusive` if a cluster's uid cannot be read.
+    """
+    uids = {name: cluster.capabilities.uid for name, cluster in clusters.items()}
+    for name, other in duplicates(uids).items():
+        raise DuplicateCluster(name, other)
+    for name, uid in uids.items():
+        if not uid:
+            raise Inconclusive(
+                f"it is unknown whether {name} is a distinct cluster",
+                remedy="let its context read the namespace kube-system",
+            )

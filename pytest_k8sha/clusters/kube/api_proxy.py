@@ -1,0 +1,163 @@
+"""A local proxy through which other programs, such as kubectl, reach the API server under the guard.
+
+Their requests are checked, labelled and journalled like ours. Credentials stay in this process; the URL has an
+unguessable prefix, and only this user can read the kubeconfig that contains it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import secrets
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import TYPE_CHECKING, Any
+from urllib.parse import parse_qs
+
+from yaml import YAMLError
+
+from pytest_k8sha.clusters.kube import protobuf
+from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_again
+from pytest_k8sha.core import files, yaml_io
+from pytest_k8sha.core.errors import ImpactRefused, K8shaError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    import urllib3
+
+    from pytest_k8sha.clusters.kube.client import Client
+
+HOST = "127.0.0.1"
+SILENCE = 3600.0
+"""Seconds that a watch may be idle."""
+
+_PASSED_ON = ("accept", "user-agent", "kubectl-command")
+
+
+class ApiProxy:
+    """Serves until the process ends, or `close`."""
+
+    def __init__(self, client: Client) -> None:
+        prefix = f"/{secrets.token_urlsafe(24)}"
+        self._server = ThreadingHTTPServer((HOST, 0), _handler(client, prefix))
+        self._server.daemon_threads = True
+        self.url = f"http://{HOST}:{self._server.server_port}{prefix}"
+        threading.Thread(target=self._server.serve_forever, name="k8sha-api-proxy", daemon=True).start()
+
+    def close(self) -> None:
+        self._server.shutdown()
+        self._server.server_close()
+
+    def write_kubeconfig(self, path: Path, name: str) -> None:
+        """A kubeconfig (0600) with one context, called ``name``."""
+        config = {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": name,
+            "clusters": [{"name": name, "cluster": {"server": self.url}}],
+            "users": [{"name": name, "user": {}}],
+            "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],
+        }
+        files.write(path, json.dumps(config, indent=1))
+
+
+def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 - the name that the library has
+            """Suppresses the access log, which would mix with the test's output."""
+
+        def handle_one_request(self) -> None:
+            with contextlib.suppress(ConnectionError):  # the program has gone
+                super().handle_one_request()
+
+        def _relay(self) -> None:
+            path, _, query = self.path.partition("?")
+            body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+            if not path.startswith(f"{prefix}/"):
+                self._refuse(404, "NotFound", "the requested path was not found")
+                return
+            if self.headers.get("Upgrade"):
+                how = "the guard does not proxy exec, attach, cp or port-forward: use the cluster fixture's methods"
+                self._refuse(403, "Forbidden", how)
+                return
+            # The package `kubernetes` 37 names no type when it creates an object, and the API server assumes JSON.
+            content_type = self.headers.get("Content-Type") or "application/json"
+            headers = {name: value for name, value in self.headers.items() if name.lower() in _PASSED_ON}
+            if self.command != "GET":
+                headers["Accept"] = "application/json"  # the guard reads what was created
+            arguments = parse_qs(query, keep_blank_values=True)
+            try:
+                parsed_body, encode = _parsed(body, content_type) if body else (None, lambda data: data)
+                response = client.relay(
+                    self.command,
+                    path.removeprefix(prefix),
+                    query={key: values[0] if len(values) == 1 else values for key, values in arguments.items()},
+                    body=parsed_body,
+                    encode=encode,
+                    content_type=content_type,
+                    headers=headers,
+                    timeout=SILENCE,
+                )
+            except ImpactRefused as error:
+                self._refuse(403, "Forbidden", str(error))
+            except (ValueError, YAMLError) as error:
+                self._refuse(400, "BadRequest", f"the request was not sent because the guard cannot check it: {error}")
+            except K8shaError as error:
+                self._refuse(503, "ServiceUnavailable", str(error))
+            else:
+                if self.command == "GET":
+                    read_secrets_again(client, self.path.removeprefix(prefix))
+                self._answer(response)
+
+        do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = do_HEAD = do_OPTIONS = _relay  # noqa: N815
+
+        def _answer(self, response: urllib3.BaseHTTPResponse) -> None:
+            """Relays a response, in chunks if its length is unknown."""
+            self.send_response(response.status)
+            for name in ("Content-Type", "Retry-After", "Warning"):
+                if name in response.headers:
+                    self.send_header(name, response.headers[name])
+            if self.command != "GET":
+                self.send_header("Content-Length", str(len(response.data)))
+                self.end_headers()
+                self.wfile.write(response.data)
+                return
+            self.send_header("Transfer-Encoding", "chunked")
+            self.end_headers()
+            try:
+                for chunk in filter(None, response.stream(amt=None)):  # an empty one would end the answer
+                    self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
+                    self.wfile.flush()
+                self.wfile.write(b"0\r\n\r\n")
+            finally:
+                response.close()
+
+        def _refuse(self, code: int, reason: str, message: str) -> None:
+            """Sends an error as a Status object, as the API server does."""
+            status = {"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code}
+            data = json.dumps({**status, "reason": reason, "message": message}).encode()
+            self.send_response(code)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("Content-Length", str(len(data)))
+            self.end_headers()
+            self.wfile.write(data)
+
+    return Handler
+
+
+def _parsed(body: bytes, content_type: str) -> tuple[Any, Callable[[Any], Any]]:
+    """Returns the parsed body for the guard to check and label, and a function that encodes the guard's result."""
+    if content_type.startswith(protobuf.CONTENT_TYPE):
+        described = protobuf.read(body)
+
+        def encode(stamped: Any) -> bytes:
+            return body if stamped is described else protobuf.labelled(body, stamped["metadata"]["labels"])
+
+        return described, encode
+    if "json" in content_type or "yaml" in content_type:
+        return json.loads(body) if body[:1] in {b"{", b"["} else yaml_io.load(body.decode()), lambda data: data
+    raise ValueError(f"the content type {content_type} is not supported")

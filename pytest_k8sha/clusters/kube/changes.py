@@ -1,0 +1,72 @@
+"""Builds the changes of a fix from live objects, and finds out what would revert them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal
+
+from pytest_k8sha.clusters.kube.objects import controller
+from pytest_k8sha.core.fix import Change
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    ObjectsOfKind = Callable[[str, str], Iterable[Mapping[str, Any]]]
+
+
+@dataclass(frozen=True)
+class DeploymentTool:
+    """A tool that applies objects from a source, such as a chart or a repository.
+
+    ``source_of`` names the source of an object, and returns an empty string for an object that the tool did not apply.
+    A tool that ``reconciles`` continuously takes precedence, because it often runs one that does not.
+    """
+
+    source_of: Callable[[Mapping[str, Any]], str]
+    reconciles: bool = False
+    keeps: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """Whether an object is exempt from the tool's pruning."""
+    is_hook: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """Whether an object is a step of a deployment, and not a part of its result."""
+    always_recreates: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """Whether every change to a manifest deletes the object and creates it again."""
+    recreates_if_invalid: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], bool] = lambda *_: False
+    """Whether it does so if the API server rejects the update as invalid. It gets the manifest and the live object."""
+
+
+DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("deployment_tools")
+
+
+def managed_by(obj: Mapping[str, Any]) -> str:
+    """Returns what would revert a direct change to a live object; empty if its metadata names nothing.
+
+    The object's controller comes first: operators copy the labels of their resource to the objects that they generate.
+    """
+    if owner := controller(obj):
+        return f"The controller of {owner.get('kind')} {owner.get('name')}"
+    tools = sorted(DEPLOYMENT_TOOLS, key=lambda tool: not tool.reconciles)
+    return next(filter(None, (tool.source_of(obj) for tool in tools)), "")
+
+
+def patch(obj: Mapping[str, Any], body: Any, patch_type: Literal["strategic", "merge", "json"] = "strategic") -> Change:
+    """Returns a patch for a live object, which must have its ``apiVersion`` and ``kind``.
+
+    Custom resources do not support strategic merge patches. A JSON patch that addresses a list item by its index must
+    begin with a ``test`` operation, because the list may have changed by the time that the patch is applied.
+    """
+    return Change("patch", *_identity(obj), body=body, patch_type=patch_type, managed_by=managed_by(obj))
+
+
+def create(manifest: Mapping[str, Any], like: Mapping[str, Any] | None = None) -> Change:
+    """Returns the creation of an object. ``like`` is the live object in whose source the new one belongs."""
+    return Change("create", *_identity(manifest), body=dict(manifest), managed_by=managed_by(like) if like else "")
+
+
+def delete(obj: Mapping[str, Any]) -> Change:
+    """Returns the deletion of a live object."""
+    return Change("delete", *_identity(obj), managed_by=managed_by(obj))
+
+
+def _identity(obj: Mapping[str, Any]) -> tuple[str, str, str, str]:
+    return obj["apiVersion"], obj["kind"], obj["metadata"]["name"], obj["metadata"].get("namespace", "")

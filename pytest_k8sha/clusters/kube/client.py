@@ -1,0 +1,417 @@
+"""The only module that sends requests to Kubernetes: raw JSON over the connection pool of ``kubernetes.client``.
+
+The typed models are never used: they cost seconds on large lists and refuse what real servers send. Retries are off
+(but see `retries`), since one would turn an outage into a success. Works with the client's releases 36 and 37.
+"""
+
+from __future__ import annotations
+
+import json
+import ssl
+import threading
+from collections import deque
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
+
+import urllib3
+
+from pytest_k8sha import __version__
+from pytest_k8sha.clusters.kube import connection, responses, tls
+from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
+from pytest_k8sha.clusters.kube.resources import Resource
+from pytest_k8sha.clusters.kube.responses import Answer as Answer
+from pytest_k8sha.clusters.kube.retries import Retries
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
+from pytest_k8sha.core.model import nonce
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from kubernetes.client import ApiClient
+
+    from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, Credential
+    from pytest_k8sha.core.safety.guard import Guard
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+CONNECT_TIMEOUT = 5.0
+
+_CONTENT_TYPES = {"PATCH": "application/merge-patch+json"}
+
+
+class _Lease:
+    """An ``ApiClient`` for the lifetime of a thread."""
+
+    def __init__(self, client: ApiClient, idle: deque[ApiClient]) -> None:
+        self.client, self._idle = client, idle
+
+    def __del__(self) -> None:
+        self._idle.append(self.client)
+
+
+class Client:
+    """Requests to one cluster as one identity. Usable from several threads; each has connections of its own.
+
+    ``make`` builds an ``ApiClient``; ``private`` is a folder (0700) for keys that must be files; ``headers`` are added
+    to each request. The kubeconfig's impersonation applies unless ``headers`` impersonate another user.
+    """
+
+    def __init__(
+        self,
+        make: Callable[[], ApiClient],
+        *,
+        guard: Guard,
+        private: Path,
+        headers: Mapping[str, str] | Sequence[tuple[str, str]] | None = None,
+        who: str = "",
+        discovery: Discovery | None = None,
+    ) -> None:
+        self._make = make
+        self._local = threading.local()
+        self._idle: deque[ApiClient] = deque()
+        self.guard = guard
+        self._private = private
+        # Not a plain mapping: a header such as Impersonate-Group may be given several times.
+        self._headers = urllib3.HTTPHeaderDict(headers or {})
+        if not self.impersonates:
+            self._headers.extend(getattr(make, "impersonation", ()))
+        self._headers.setdefault("User-Agent", f"pytest-k8sha/{__version__} (run {guard.run.id})")
+        self.who, self.retries = who, Retries()
+        self._discovery = discovery
+        if guard.look is None:
+            guard.look = self.look
+
+    @property
+    def discovery(self) -> Discovery:
+        """The API resources of the server, read once and shared by all identities."""
+        if self._discovery is None:
+            self._discovery = Discovery(self)
+        return self._discovery
+
+    @property
+    def api_client(self) -> ApiClient:
+        """This thread's ``ApiClient``. A thread that ends leaves it, and its open connection, to a later one."""
+        if not hasattr(self._local, "lease"):
+            try:
+                client = self._idle.pop()
+            except IndexError:
+                client = self._connect()
+            self._local.lease = _Lease(client, self._idle)
+        lease: _Lease = self._local.lease
+        return lease.client
+
+    def _connect(self) -> ApiClient:
+        client = self._make()
+        if str(client.configuration.host).startswith("https:"):  # loading the system's certificates is slow
+            tls.pooled(client.rest_client.pool_manager.connection_pool_kw)
+            if not client.configuration.verify_ssl:
+                tls.unverified(client.rest_client.pool_manager)
+        return client
+
+    def _ready(self) -> tuple[ApiClient, Credential | None]:
+        """Returns this thread's ``ApiClient``, and the current credential if it has a renewable source."""
+        client = self.api_client
+        source: ContextCredentials | None = getattr(client, "source", None)
+        if source is None:
+            return client, None
+        credential = source.credential()
+        if credential.certificate != getattr(client, "certificate", ""):
+            # The old client's connections use an expired certificate.
+            client = self._local.lease.client = self._connect()
+        return client, credential
+
+    @property
+    def impersonates(self) -> bool:
+        """Whether this identity acts as another user."""
+        return any(name.lower().startswith("impersonate-") for name in self._headers)
+
+    @property
+    def server(self) -> str:
+        """The URL of the API server."""
+        return str(self.api_client.configuration.host)
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        *,
+        query: Mapping[str, Any] | None = None,
+        body: Any = None,
+        content_type: str | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float = TIMEOUT,
+    ) -> Any:
+        """Sends one request, which only `Retries` repeats, and returns the parsed JSON, or else the text.
+
+        Raises `ApiError` for a status of 400 or more, `TransportError` when no usable answer came, and `ImpactRefused`
+        when the request is above the cluster's ceiling.
+        """
+        ticket = self.guard.admit(method, path, query, body, self.who)
+
+        def send() -> Any:
+            response = self._send(method, path, query, ticket.body, content_type, headers, timeout, stream=False)
+            return responses.decoded(method, path, response)
+
+        try:
+            answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()  # a probe has its own
+        except ApiError as error:
+            # A 5xx may come after the object was stored; only a rejection proves that nothing was created.
+            self.guard.settle(ticket, method, path, None, refused=400 <= error.status < 500)
+            raise
+        self.guard.settle(ticket, method, path, answer, refused=False)
+        return answer
+
+    def get(self, path: str, **query: Any) -> Any:
+        """GET as parsed JSON or text."""
+        return self.request("GET", path, query=query or None)
+
+    def answer(self, path: str, *, query: Mapping[str, Any] | None = None, timeout: float = TIMEOUT) -> Answer:
+        """Sends one GET and returns the response with its headers, whatever the status.
+
+        Raises `TransportError` when no usable answer came, and `ImpactRefused`.
+        """
+        self.guard.admit("GET", path, query, None)
+        response = self._send("GET", path, query, None, None, None, timeout, stream=False)
+        try:
+            body = responses.decoded("GET", path, response)
+        except ApiError as error:
+            body = {"reason": error.reason, "message": error.message}
+        self.guard.learn_secrets(path, body)
+        return Answer(response.status, {name.lower(): text for name, text in response.headers.items()}, body)
+
+    def stream(self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT) -> Iterator[bytes]:
+        """Yields the lines of a streaming GET, such as a watch. ``timeout`` is the idle timeout."""
+        self.guard.admit("GET", path, query, None)
+        response = self._send("GET", path, query, None, None, None, timeout, stream=True)
+        if response.status >= 400:
+            responses.decoded("GET", path, response)
+        rest = b""
+        try:
+            for chunk in response.stream(amt=None):
+                *lines, rest = (rest + chunk).split(b"\n")
+                for line in filter(None, lines):
+                    self.guard.learn_secrets(path, line)
+                    yield line
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            raise _transport(error, "GET", path) from error
+        finally:
+            response.close()
+        if rest.strip():
+            raise TransportError("truncated", method="GET", path=path, cause="the last event is truncated")
+
+    def relay(self, method: str, path: str, *, body: Any, content_type: str, **sent: Any) -> urllib3.BaseHTTPResponse:
+        """Sends another program's request, checked, labelled and journalled like ours. ``sent`` has ``query``,
+        ``headers``, ``timeout`` and ``encode``, which serializes the checked body. The response to a GET is a stream.
+        Raises `TransportError` and `ImpactRefused`."""
+        ticket, reads = self.guard.admit(method, path, sent["query"], body), method == "GET"
+        query, headers, timeout = sent["query"], sent["headers"], sent["timeout"]
+        data = sent["encode"](ticket.body)
+        response = self._send(method, path, query, data, content_type, headers, timeout, stream=reads)
+        if not reads:
+            is_json = "json" in response.headers.get("Content-Type", "")
+            answer = json.loads(response.data) if is_json and response.data else None
+            self.guard.settle(ticket, method, path, answer, refused=400 <= response.status < 500)
+        return response
+
+    def socket(self, path: str, *, query: Mapping[str, Any], timeout: float) -> Any:
+        """Opens a WebSocket to a subresource such as ``exec``. Uses its own ``ApiClient``, because the library's stream
+        would modify the shared one while other threads use it.
+
+        Raises `ApiError` if the server rejects the upgrade, and `TransportError` if there is no response.
+        """
+        from kubernetes.stream.ws_client import get_websocket_url
+        from websocket import WebSocketBadStatusException, WebSocketException
+
+        from pytest_k8sha.clusters.kube.stream import Stream
+
+        if self.impersonates:
+            raise Inconclusive(
+                f"{path} cannot be opened as {self.who}: impersonation is not supported for WebSockets",
+                remedy="use the identity's own certificate or token",
+            )
+        self.guard.admit("GET", path, query, None)
+        configuration = self._make().configuration
+        headers = {s["key"]: s["value"] for s in configuration.auth_settings().values() if s.get("value")}
+        pairs = [(k, v) for k, values in query.items() for v in (values if isinstance(values, list) else [values])]
+        url = get_websocket_url(configuration.host.rstrip("/") + path, pairs)  # type: ignore[no-untyped-call]
+        try:
+            opened = Stream(configuration, url, headers, capture_all=False, binary=True)  # type: ignore[no-untyped-call]
+        except WebSocketBadStatusException as error:
+            status = responses.status_object(error.resp_body)
+            raise ApiError(
+                error.status_code,
+                method="GET",
+                path=path,
+                reason=status.get("reason", ""),
+                message=status.get("message", ""),
+            ) from error
+        except (WebSocketException, OSError) as error:
+            raise _transport(error, "GET", path) from error
+        opened.sock.settimeout(timeout)
+        return opened
+
+    def resource(self, api_version: str, kind: str) -> Resource:
+        """The operations on one kind, as the server's discovery describes it."""
+        return Resource(self, self.discovery.find(api_version, kind))
+
+    def impersonate(
+        self,
+        user: str,
+        groups: tuple[str, ...] = (),
+        uid: str = "",
+        extra: Mapping[str, str] | None = None,
+    ) -> Client:
+        """The same connection, acting as another user; the server must allow this identity to impersonate."""
+        headers = urllib3.HTTPHeaderDict(
+            (name, value) for name, value in self._headers.items() if not name.lower().startswith("impersonate-")
+        )
+        if user:
+            headers["Impersonate-User"] = user
+        for group in groups:
+            headers.add("Impersonate-Group", group)
+        if uid:
+            headers["Impersonate-Uid"] = uid
+        for key, value in (extra or {}).items():
+            headers.add(f"Impersonate-Extra-{key}", value)
+        other = self._derive(self._make, headers, who=user)
+        vars(other).update(_local=self._local, _idle=self._idle, retries=self.retries)
+        return other
+
+    def with_token(self, token: str, *, who: str) -> Client:
+        """The same server with a bearer token instead of this identity's credentials."""
+        self.guard.run.secrets.add(token)
+        return self._derive(
+            lambda: self._anonymous(api_key={"authorization": f"Bearer {token}", "BearerToken": f"Bearer {token}"}),
+            None,
+            who=who,
+        )
+
+    def with_certificate(self, certificate: str, key: str, *, who: str) -> Client:
+        """The same server with a client certificate (both PEM). They are kept in the run's private folder."""
+        self.guard.run.secrets.add(key)
+        base = self._private / nonce("identity")
+        paths = {}
+        for suffix, text in (("crt", certificate), ("key", key)):
+            path = base.with_suffix(f".{suffix}")
+            path.touch(mode=0o600)
+            path.write_text(text)
+            paths[suffix] = str(path)
+        return self._derive(lambda: self._anonymous(cert_file=paths["crt"], key_file=paths["key"]), None, who=who)
+
+    def anonymous(self) -> Client:
+        """The same server without any credentials."""
+        return self._derive(self._anonymous, None, who="system:anonymous")
+
+    def at(self, url: str, *, server_name: str = "") -> Client:
+        """The same identity, speaking to one API server directly and not through the stable address.
+
+        ``url`` is its scheme, host and port. ``server_name`` is the name that its certificate is checked for, where
+        that is not the host of ``url``.
+        """
+        return self._derive(lambda: connection.redirected(self._make(), url, server_name), self._headers, who=self.who)
+
+    def _derive(self, make: Callable[[], ApiClient], headers: Mapping[str, str] | None, *, who: str) -> Client:
+        return Client(make, guard=self.guard, private=self._private, headers=headers, who=who, discovery=self.discovery)
+
+    def _anonymous(self, **credentials: Any) -> ApiClient:
+        old = self.api_client.configuration
+        from kubernetes.client import ApiClient, Configuration  # not before the first client, as in `at`
+
+        new = Configuration(host=old.host)
+        for name in ("ssl_ca_cert", "ca_cert_data", "verify_ssl", "tls_server_name", "assert_hostname", "proxy"):
+            if hasattr(old, name):
+                setattr(new, name, getattr(old, name))
+        new.retries = False
+        new.connection_pool_maxsize = old.connection_pool_maxsize
+        for name, value in credentials.items():
+            setattr(new, name, value)
+        return ApiClient(configuration=new)
+
+    def look(self, namespace: str) -> Mapping[str, Any] | None:
+        """Returns a namespace; None if it does not exist or may not be read.
+
+        Any other error leaves its owner unknown, and is raised: `ApiError`, `TransportError`.
+        """
+        try:
+            namespace_object: Mapping[str, Any] = self.get(f"/api/v1/namespaces/{namespace}")
+        except ApiError as error:
+            if error.status in {403, 404}:
+                return None
+            raise
+        return namespace_object
+
+    def _send(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, Any] | None,
+        body: Any,
+        content_type: str | None,
+        headers: Mapping[str, str] | None,
+        timeout: float,
+        *,
+        stream: bool,
+    ) -> urllib3.BaseHTTPResponse:
+        client, credential = self._ready()
+        sent: Any = urllib3.HTTPHeaderDict(self._headers)
+        sent["Accept"] = "application/json"
+        for key, value in (self._authorization(client, credential) | dict(headers or {})).items():
+            sent[key] = value
+        data = None
+        if body is not None:
+            sent["Content-Type"] = content_type or _CONTENT_TYPES.get(method, "application/json")
+            data = body if isinstance(body, bytes) else json.dumps(body).encode()
+        pairs = [(k, str(v).lower() if isinstance(v, bool) else v) for k, v in (query or {}).items() if v is not None]
+        url = f"{client.configuration.host.rstrip('/')}{path}" + (f"?{urlencode(pairs, doseq=True)}" if pairs else "")
+        deadline = clock.Deadline(timeout)
+        try:
+            response: urllib3.BaseHTTPResponse = client.rest_client.pool_manager.request(
+                method,
+                url,
+                body=data,
+                headers=urllib3.HTTPHeaderDict((name, _in_utf8(value)) for name, value in sent.items()),
+                timeout=urllib3.Timeout(connect=min(CONNECT_TIMEOUT, deadline.seconds), read=timeout),
+                retries=False,
+                redirect=False,
+                preload_content=not stream,
+            )
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            raise _transport(error, method, path) from error
+        if credential and response.status == 401:
+            vars(client)["source"].reject(credential)
+        return response
+
+    @staticmethod
+    def _authorization(client: ApiClient, credential: Credential | None) -> dict[str, str]:
+        if credential:
+            return {"Authorization": credential.authorization} if credential.authorization else {}
+        settings = client.configuration.auth_settings().values()
+        return {s["key"]: s["value"] for s in settings if s.get("in") == "header" and s.get("value")}
+
+
+def _in_utf8(value: str) -> str:
+    """Re-encodes a header value so that ``http.client``, which writes Latin-1, sends the UTF-8 that servers expect."""
+    return value.encode().decode("latin-1")
+
+
+def _transport(error: Exception, method: str, path: str) -> TransportError:
+    """Classifies a urllib3 or socket error as a kind of `TransportError`."""
+    from urllib3 import exceptions as known
+
+    text = str(error)
+    cause = error.args[-1] if error.args else None
+    kind = "other"
+    if isinstance(error, (known.SSLError, ssl.SSLError)):
+        kind = "tls"
+    elif isinstance(error, (known.NewConnectionError, ConnectionRefusedError)):
+        kind = "refused"  # before the time-outs: urllib3 derives this error from theirs
+    elif isinstance(error, (known.ConnectTimeoutError, known.ReadTimeoutError, TimeoutError)):
+        kind = "timeout"
+    elif isinstance(error, known.IncompleteRead) or "IncompleteRead" in text:
+        kind = "truncated"
+    elif isinstance(error, (known.ProtocolError, ConnectionError)) or isinstance(cause, ConnectionError):
+        kind = "reset"
+    return TransportError(kind, method=method, path=path, cause=text)

@@ -1,0 +1,365 @@
+"""A client for individual etcd members: JSON over TLS, through the gRPC gateway on the client port.
+
+https://etcd.io/docs/v3.6/dev-guide/api_grpc_gateway/ has the paths. Writes are refused below the impact *disrupt*, like
+requests to Kubernetes.
+"""
+
+from __future__ import annotations
+
+import base64
+import http.client
+import json
+import re
+import socket
+import ssl
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import urlsplit
+
+from pytest_k8sha.clusters.kube.tls import closing
+from pytest_k8sha.core import clock, files
+from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+TIMEOUT = 3.0
+"""The request timeout in seconds. A member without quorum takes 7 s to time out a linearizable request."""
+
+PAGE = 5000
+"""The maximum number of keys per page in `Etcd.content`."""
+_ALL = {"key": "AA==", "range_end": "AA=="}
+"""The key 0x00 and the range end 0x00: everything."""
+
+_CHANGING = frozenset(
+    {"/v3/kv/put", "/v3/kv/txn", "/v3/kv/compaction", "/v3/maintenance/defragment", "/v3/cluster/member/add"}
+)
+
+_UNIX = "unix://"
+_QUOTA_METRIC = re.compile(rb"^etcd_server_quota_backend_bytes (\S+)$", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class EtcdAccess:
+    """The URL of each etcd member, in member order, and the PEM files of the CA and of a trusted client certificate. A
+    URL such as ``unix:///a/socket`` needs no files."""
+
+    urls: tuple[str, ...]
+    ca: Path = Path()
+    cert: Path = Path()
+    key: Path = Path()
+
+
+@dataclass(frozen=True)
+class Status:
+    """The status that a member reports (``Maintenance.Status``). Sizes are in bytes, and ids are hexadecimal as in
+    etcdctl. ``leader`` is ``0`` if the member has no leader."""
+
+    member: str
+    leader: str
+    version: str
+    term: int
+    index: int
+    size: int
+    in_use: int
+    quota: int
+    learner: bool
+    errors: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Member:
+    """A member as the list of members names it."""
+
+    id: str
+    name: str
+    learner: bool
+    client_urls: tuple[str, ...]
+    peer_urls: tuple[str, ...]
+
+
+class KeyValue(NamedTuple):
+    """A live key with everything that a restore must keep."""
+
+    key: bytes
+    value: bytes
+    create_revision: int
+    mod_revision: int
+    version: int
+    lease: int
+
+
+@dataclass(frozen=True)
+class WatchEnd:
+    """The result of a watch: the number of ``events`` received, and the revision of a compaction error (0: none)."""
+
+    events: int
+    compacted: int
+
+
+class Etcd:
+    """The members of one cluster's etcd. ``member`` is an index into `EtcdAccess.urls`.
+
+    Every method raises `TransportError` (no usable response) and `ApiError` (etcd rejected the request). ``timeout`` is
+    in seconds.
+    """
+
+    def __init__(self, access: EtcdAccess, ceiling: Impact) -> None:
+        self._access, self._ceiling = access, ceiling
+        self._kept: dict[int, http.client.HTTPConnection] = {}
+
+    @property
+    def urls(self) -> tuple[str, ...]:
+        return self._access.urls
+
+    def __len__(self) -> int:
+        return len(self._access.urls)
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
+        context = closing(ssl.create_default_context(cafile=str(self._access.ca)))
+        context.load_cert_chain(self._access.cert, self._access.key)
+        return context
+
+    # --- reads ---
+
+    def status(self, member: int, *, timeout: float = TIMEOUT) -> Status:
+        """Returns the status of one member. Does not need quorum."""
+        response = self.ask(member, "/v3/maintenance/status", timeout=timeout)
+        return Status(
+            member=_hex(response.get("header", {}).get("member_id")),
+            leader=_hex(response.get("leader")),
+            version=str(response.get("version", "")),
+            term=int(response.get("raftTerm", 0)),
+            index=int(response.get("raftIndex", 0)),
+            size=int(response.get("dbSize", 0)),
+            in_use=int(response.get("dbSizeInUse", 0)),
+            quota=int(response.get("dbSizeQuota", 0)),
+            learner=bool(response.get("isLearner", False)),
+            errors=tuple(map(str, response.get("errors") or [])),
+        )
+
+    def quota(self, member: int, *, timeout: float = TIMEOUT) -> int:
+        """The member's storage quota in bytes, or 0 if it is unknown. Before 3.6 only etcd's metrics report it."""
+        if quota := self.status(member, timeout=timeout).quota:
+            return quota
+        with self._request(member, "/metrics", None, timeout) as response:
+            match = _QUOTA_METRIC.search(response.read())
+            return int(float(match[1])) if match else 0
+
+    def members(self, member: int, *, timeout: float = TIMEOUT) -> list[Member]:
+        """The list of members as one member has it."""
+        response = self.ask(member, "/v3/cluster/member/list", timeout=timeout)
+        return [
+            Member(
+                _hex(entry.get("ID")),
+                str(entry.get("name", "")),
+                bool(entry.get("isLearner", False)),
+                tuple(entry.get("clientURLs") or ()),
+                tuple(entry.get("peerURLs") or ()),
+            )
+            for entry in response.get("members") or []
+        ]
+
+    def alarms(self, member: int, *, timeout: float = TIMEOUT) -> list[tuple[str, str]]:
+        """The raised alarms: the id of the member that raised it, and its name such as ``NOSPACE``."""
+        response = self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout)
+        return [
+            (_hex(alarm.get("memberID")), str(alarm.get("alarm", "NONE"))) for alarm in response.get("alarms") or []
+        ]
+
+    def healthy(self, member: int, *, timeout: float = TIMEOUT) -> bool:
+        """Whether the member has quorum, tested by a linearizable read of a key that need not exist."""
+        self.ask(member, "/v3/kv/range", {"key": _b64(b"health")}, timeout=timeout)
+        return True
+
+    def value(self, member: int, key: str, *, timeout: float = TIMEOUT) -> bytes | None:
+        """The raw value of a key as this member has stored it (a serializable read); None where there is none."""
+        response = self.ask(member, "/v3/kv/range", {"key": _b64(key.encode()), "serializable": True}, timeout=timeout)
+        pairs = response.get("kvs") or []
+        return base64.b64decode(pairs[0].get("value", "")) if pairs else None
+
+    def values(self, member: int, prefix: str, *, timeout: float = TIMEOUT) -> dict[str, bytes]:
+        """The raw values of all keys that begin with ``prefix``, by their keys."""
+        end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
+        response = self.ask(
+            member, "/v3/kv/range", {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}, timeout=timeout
+        )
+        return {
+            base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
+            for pair in response.get("kvs") or []
+        }
+
+    def revision(self, member: int, *, timeout: float = TIMEOUT) -> int:
+        """The revision of the store."""
+        return int(self.ask(member, "/v3/maintenance/status", timeout=timeout).get("header", {}).get("revision", 0))
+
+    def content(self, member: int, revision: int = 0, *, timeout: float = 60.0) -> dict[bytes, KeyValue]:
+        """Every live key as of ``revision`` (0: now), read at one revision throughout, from this member alone."""
+        content: dict[bytes, KeyValue] = {}
+        body: dict[str, Any] = {**_ALL, "limit": PAGE, "serializable": True}
+        while True:
+            if revision:
+                body["revision"] = revision
+            response = self.ask(member, "/v3/kv/range", body, timeout=timeout)
+            revision = revision or int(response["header"]["revision"])
+            page = [_key_value(pair) for pair in response.get("kvs") or []]
+            content.update((pair.key, pair) for pair in page)
+            if not response.get("more"):
+                return content
+            body["key"] = _b64(page[-1].key + b"\0")  # the least key after the last one
+
+    def watch(self, member: int, start: int, *, timeout: float, events: int = 1) -> WatchEnd:
+        """Watches all keys from revision ``start`` until ``events`` events arrive, a compaction cancels the watch, or
+        ``timeout`` seconds pass."""
+        received = 0
+        deadline = clock.Deadline(timeout)
+        request = {"create_request": {**_ALL, "start_revision": start}}
+        try:
+            with self._request(member, "/v3/watch", request, max(0.1, deadline.left)) as response:
+                while line := response.readline():
+                    result = json.loads(line).get("result") or {}
+                    received += len(result.get("events") or [])
+                    if result.get("canceled"):
+                        return WatchEnd(received, int(result.get("compact_revision") or 0))
+                    if received >= events or deadline.passed:
+                        break
+        except TransportError as error:
+            if error.kind != "timeout":
+                raise
+        return WatchEnd(received, 0)
+
+    # --- writes ---
+
+    def compact(self, member: int, revision: int, *, timeout: float = 30.0) -> None:
+        """Compacts the history before ``revision``, and waits until it is removed from disk."""
+        self.ask(member, "/v3/kv/compaction", {"revision": str(revision), "physical": True}, timeout=timeout)
+
+    def defragment(self, member: int, *, timeout: float = 60.0) -> None:
+        """Releases the free pages of one member, which serves no requests meanwhile."""
+        self.ask(member, "/v3/maintenance/defragment", timeout=timeout)
+
+    def disarm(self, member: int, whose: str, alarm: str, *, timeout: float = 10.0) -> None:
+        """Disarms an alarm of the member with the id ``whose``."""
+        self.ask(
+            member,
+            "/v3/maintenance/alarm",
+            {"action": "DEACTIVATE", "memberID": str(int(whose, 16)), "alarm": alarm},
+            timeout=timeout,
+        )
+
+    def put(self, member: int, key: str, value: bytes, *, timeout: float = TIMEOUT) -> None:
+        """Writes one key."""
+        self.ask(member, "/v3/kv/put", {"key": _b64(key.encode()), "value": _b64(value)}, timeout=timeout)
+
+    def create(self, member: int, values: Mapping[str, bytes], *, timeout: float = TIMEOUT) -> bool:
+        """Creates up to 128 keys in one transaction. Writes nothing and returns False if any of them exists."""
+        keys = {_b64(key.encode()): _b64(value) for key, value in values.items()}
+        transaction = {
+            "compare": [{"key": key, "target": "VERSION", "version": "0"} for key in keys],
+            "success": [{"request_put": {"key": key, "value": value}} for key, value in keys.items()],
+        }
+        return bool(self.ask(member, "/v3/kv/txn", transaction, timeout=timeout).get("succeeded"))
+
+    def add_learner(self, member: int, peer_url: str, *, timeout: float = 10.0) -> None:
+        """Adds a learner (a non-voting member), to be started at ``peer_url``."""
+        self.ask(member, "/v3/cluster/member/add", {"peerURLs": [peer_url], "isLearner": True}, timeout=timeout)
+
+    # --- transport ---
+
+    def ask(self, member: int, path: str, body: dict[str, Any] | None = None, *, timeout: float) -> dict[str, Any]:
+        """Sends one request to one member."""
+        changes = path in _CHANGING or (body or {}).get("action") == "DEACTIVATE"
+        if changes and self._ceiling < Impact.DISRUPT:
+            raise ImpactRefused(f"POST {path} changes etcd, but the impact ceiling is {self._ceiling}; it was not sent")
+        with self._request(member, path, body or {}, timeout) as answer:
+            status, response = answer.status, json.loads(answer.read())
+        if status != 200:
+            raise ApiError(
+                status, method="POST", path=path, reason="etcd", message=str(response.get("message", response))
+            )
+        return dict(response)
+
+    @contextmanager
+    def keep_alive(self, member: int, *, timeout: float) -> Iterator[None]:
+        """Sends the block's requests to a member over one connection. For one thread only."""
+        self._kept[member] = self._connection(self.urls[member], timeout)
+        try:
+            yield
+        finally:
+            self._kept.pop(member).close()
+
+    @contextmanager
+    def _request(
+        self, member: int, path: str, body: Mapping[str, Any] | None, timeout: float
+    ) -> Iterator[http.client.HTTPResponse]:
+        """The response to a POST, or without a body to a GET. Errors while the block reads it raise `TransportError`
+        too."""
+        method, content = ("GET", None) if body is None else ("POST", json.dumps(body))
+        connection = self._kept.get(member) or self._connection(self.urls[member], timeout)
+        try:
+            connection.request(method, path, body=content, headers={"Content-Type": "application/json"})
+            with connection.getresponse() as response:
+                yield response
+        except (OSError, http.client.HTTPException, ValueError) as error:
+            raise TransportError(
+                _kind(error), method=method, path=f"{self.urls[member]}{path}", cause=str(error)
+            ) from error
+        finally:
+            if member not in self._kept:
+                connection.close()
+
+    def _connection(self, url: str, timeout: float) -> http.client.HTTPConnection:
+        if url.startswith(_UNIX):
+            return _SocketConnection(url.removeprefix(_UNIX), timeout)
+        parts = urlsplit(url)
+        return http.client.HTTPSConnection(parts.hostname or "", parts.port, timeout=timeout, context=self._tls)
+
+
+class _SocketConnection(http.client.HTTPConnection):
+    """A connection to a socket of the file system."""
+
+    def __init__(self, path: str, timeout: float) -> None:
+        super().__init__("localhost", timeout=timeout)
+        self._path = Path(path)
+
+    def connect(self) -> None:
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(self.timeout)
+        with files.socket_address(self._path) as address:
+            self.sock.connect(address)
+
+
+def _kind(error: Exception) -> str:
+    if isinstance(error, ssl.SSLError):
+        return "tls"
+    if isinstance(error, TimeoutError):
+        return "timeout"
+    if isinstance(error, ConnectionRefusedError):
+        return "refused"
+    if isinstance(error, ValueError):
+        return "truncated"
+    return "reset" if isinstance(error, (ConnectionError, http.client.RemoteDisconnected)) else "other"
+
+
+def _key_value(pair: Mapping[str, Any]) -> KeyValue:
+    return KeyValue(
+        base64.b64decode(pair["key"]),
+        base64.b64decode(pair.get("value") or ""),
+        int(pair.get("create_revision") or 0),
+        int(pair.get("mod_revision") or 0),
+        int(pair.get("version") or 0),
+        int(pair.get("lease") or 0),
+    )
+
+
+def _hex(number: object) -> str:
+    return f"{int(str(number or 0)):x}"
+
+
+def _b64(raw: bytes) -> str:
+    return base64.b64encode(raw).decode()

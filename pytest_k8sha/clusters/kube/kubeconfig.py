@@ -1,0 +1,226 @@
+"""Reading kubeconfig files: one context at a time, exec plugins included. A user's file is never written."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+
+from pytest_k8sha.clusters.kube.kubeconfig_rules import mistyped_fields
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.clusters.kube.connection import Connector
+
+SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+IN_CLUSTER = "in-cluster"
+"""The name of the context that a pod has without a kubeconfig."""
+
+_FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
+_SECTIONS = {"clusters": "cluster", "users": "user", "contexts": "context"}
+_PLAIN = "!#$&'*+^`|~"
+"""The characters allowed in a header name, besides letters, digits and ``_.-~``."""
+
+
+@dataclass(frozen=True)
+class Context:
+    """One context with all relative paths resolved: a kubeconfig of its own, as a dictionary."""
+
+    name: str
+    config: dict[str, Any]
+    anonymous: bool = True
+    """Whether a user without credentials is intentionally anonymous. In a file it is not: kubectl prompts for a
+    password."""
+
+    @property
+    def server(self) -> str:
+        return str((self.config["clusters"][0].get("cluster") or {}).get("server", ""))
+
+    def connector(self, private: Path) -> Connector:
+        """Makes an ``ApiClient`` with each call; certificates and keys are put into files below ``private`` (0700).
+
+        A call raises `EnvironmentFailure` when the credentials cannot be used, such as an exec plugin that fails.
+        """
+        from pytest_k8sha.clusters.kube.connection import Connector  # lazy: some commands send no requests
+
+        cluster, user = self._part("clusters", "cluster"), self._part("users", "user")
+        return Connector(self.name, cluster, user, private, tuple(self.impersonation), self.anonymous)
+
+    def _part(self, section: str, part: str) -> dict[str, Any]:
+        return self.config[section][0].get(part) or {}
+
+    @property
+    def impersonation(self) -> list[tuple[str, str]]:
+        """The headers of a user who acts as another user: ``as``, ``as-uid``, ``as-groups``, ``as-user-extra``."""
+        user = self._part("users", "user")
+        if not user.get("as"):
+            return []
+        headers = [("Impersonate-User", str(user["as"]))]
+        if user.get("as-uid"):
+            headers.append(("Impersonate-Uid", str(user["as-uid"])))
+        headers += [("Impersonate-Group", str(group)) for group in user.get("as-groups") or []]
+        headers += [
+            (f"Impersonate-Extra-{quote(str(key), safe=_PLAIN)}", str(value))
+            for key, values in (user.get("as-user-extra") or {}).items()
+            for value in values or []
+        ]
+        return headers
+
+
+def paths(explicit: str | Path | None = None) -> list[Path]:
+    """Returns the kubeconfig files: the explicit one, else those of ``KUBECONFIG``, else ``~/.kube/config``."""
+    if explicit:
+        return [Path(explicit).expanduser()]
+    listed = [Path(p).expanduser() for p in os.environ.get("KUBECONFIG", "").split(os.pathsep) if p]
+    return list(dict.fromkeys(listed)) or [Path.home() / ".kube" / "config"]
+
+
+def names(explicit: str | Path | None = None) -> list[str]:
+    """The contexts of the kubeconfig; none where no file exists. Raises `FileProblems` for one that cannot be read."""
+    contexts = [
+        entry["name"] for path in paths(explicit) if path.is_file() for entry in _read(path).get("contexts") or []
+    ]
+    if not contexts and not explicit and _of_pod():
+        return [IN_CLUSTER]
+    return list(dict.fromkeys(name for name in contexts if name))
+
+
+def load(explicit: str | Path | None = None, context: str | None = None) -> Context:
+    """One context of the kubeconfig; the current one when ``context`` is None.
+
+    Raises `FileProblems` for a file that cannot be read, `UsageError` for a context that is not in it.
+    """
+    files = paths(explicit)
+    contents = {path: _read(path) for path in files if path.is_file()}
+    if not any(contents.values()):
+        pod = _of_pod() if not explicit and context in {None, "", IN_CLUSTER} else None
+        if pod:
+            return pod
+        contents = contents or {files[0]: _read(files[0])}  # which reports why it cannot be read
+    merged: dict[str, list[dict[str, Any]]] = {section: [] for section in _SECTIONS}
+    current = ""
+    for path, data in contents.items():
+        current = current or data.get("current-context") or ""
+        for section, entries in merged.items():
+            names = {entry["name"] for entry in entries}
+            for entry in data.get(section) or []:
+                if entry.get("name") not in names:  # as in kubectl, the first file that sets a value wins
+                    entries.append(_resolved(entry, path.parent))
+    name = context or current
+    chosen = _named(merged["contexts"], name)
+    if chosen is None:
+        raise UsageError(
+            "unknown kubeconfig context" if name else "the kubeconfig has no current context",
+            value=name or str(next(iter(contents))),
+            allowed=[c["name"] for c in merged["contexts"]],
+        )
+    inner = chosen.get("context") or {}
+    cluster, user = _named(merged["clusters"], inner.get("cluster")), _named(merged["users"], inner.get("user"))
+    if cluster is None:
+        raise UsageError(f"context {name} names a cluster that is not in the kubeconfig", value=inner.get("cluster"))
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": name,
+        "contexts": [chosen],
+        "clusters": [cluster],
+        "users": [user] if user else [{"name": inner.get("user", ""), "user": {}}],
+    }
+    return Context(name, config, anonymous=False)
+
+
+def _of_pod() -> Context | None:
+    """The service account of the pod in which this process runs; None outside of one."""
+    host, port = os.environ.get("KUBERNETES_SERVICE_HOST"), os.environ.get("KUBERNETES_SERVICE_PORT")
+    token, authority = SERVICE_ACCOUNT / "token", SERVICE_ACCOUNT / "ca.crt"
+    if not (host and port and token.is_file()):
+        return None
+    cluster = {"server": f"https://{join_host_port(host, port)}"}
+    if authority.is_file():
+        cluster["certificate-authority"] = str(authority)
+    names = {"cluster": IN_CLUSTER, "user": IN_CLUSTER}
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": IN_CLUSTER,
+        "contexts": [{"name": IN_CLUSTER, "context": names}],
+        "clusters": [{"name": IN_CLUSTER, "cluster": cluster}],
+        "users": [{"name": IN_CLUSTER, "user": {"tokenFile": str(token)}}],
+    }
+    return Context(IN_CLUSTER, config)
+
+
+def _read(path: Path) -> dict[str, Any]:
+    """The content of a file; nothing for one that is empty. Raises `FileProblems`."""
+    from pytest_k8sha.clusters.kube import manifests
+    from pytest_k8sha.core import yaml_io
+
+    try:
+        data = yaml_io.load(manifests.text_of(path))
+    except OSError as error:
+        raise FileProblems([FileProblem(str(path), 0, "", f"cannot be read ({error.strerror})")]) from error
+    except UnicodeDecodeError as error:
+        raise FileProblems([manifests.undecodable(str(path), error)]) from None
+    except yaml_io.InvalidYaml as error:
+        raise FileProblems([FileProblem(str(path), error.line, "", error.message)]) from None
+    if data is None:
+        return {}
+    if not isinstance(data, dict):
+        raise FileProblems([FileProblem(str(path), 1, "", "is not a kubeconfig")])
+    problems = [
+        FileProblem(str(path), 0, field, f"is {data[field]}, but {expected} is expected")
+        for field, expected in (("apiVersion", "v1"), ("kind", "Config"))
+        if data.get(field) and data[field] != expected
+    ]
+    problems += [
+        FileProblem(str(path), 0, section, f"a list of {{name: TEXT, {part}: …}} is expected")
+        for section, part in _SECTIONS.items()
+        if not _named_all(data.get(section) or [], part)
+    ]
+    problems = problems or [
+        FileProblem(str(path), 0, field, problem) for field, problem in (*_duplicates(data), *mistyped_fields(data))
+    ]
+    if problems:
+        raise FileProblems(problems)
+    return data
+
+
+def _duplicates(data: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    for section in _SECTIONS:
+        names = [entry["name"] for entry in data.get(section) or []]
+        for number, name in enumerate(names):
+            if name in names[:number]:
+                yield f"{section}.{number}.name", f"there is another entry with the duplicate name {name}"
+
+
+def _named_all(entries: Any, part: str) -> bool:
+    """Whether ``entries`` is a list of mappings, each with a name and an optional mapping under ``part``."""
+    return isinstance(entries, list) and all(
+        isinstance(entry, dict) and isinstance(entry.get("name"), str) and isinstance(entry.get(part) or {}, dict)
+        for entry in entries
+    )
+
+
+def _resolved(entry: dict[str, Any], folder: Path) -> dict[str, Any]:
+    """Returns the entry with relative paths resolved against the folder of its kubeconfig."""
+    result = {**entry}
+    for part in ("cluster", "user"):
+        if isinstance(entry.get(part), dict):
+            inner = dict(entry[part])
+            for key in _FILES:
+                if inner.get(key):
+                    inner[key] = os.path.normpath(folder.absolute() / inner[key])
+            command = (inner.get("exec") or {}).get("command", "")
+            if "/" in command:  # keep symlinks: some programs depend on the name by which they are invoked
+                inner["exec"] = {**inner["exec"], "command": os.path.normpath(folder.absolute() / command)}
+            result[part] = inner
+    return result
+
+
+def _named(entries: list[dict[str, Any]], name: str | None) -> dict[str, Any] | None:
+    return next((entry for entry in entries if entry.get("name") == name), None)

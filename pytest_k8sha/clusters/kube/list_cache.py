@@ -1,0 +1,100 @@
+"""Caches the list of each kind for read-only checks, so that all checks together list each kind once."""
+
+from __future__ import annotations
+
+import marshal
+import threading
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable
+
+    from pytest_k8sha.clusters.kube.client import Client
+
+Objects = list[dict[str, Any]]
+T = TypeVar("T")
+
+
+@dataclass
+class Snapshot:
+    """The lists of one cluster, fetched on first use and then cached. Call `forget` after a change."""
+
+    client: Client
+    turn: int = 0
+    """How often the cache was cleared. A change means that earlier results may be stale."""
+    _lists: dict[tuple[str, str], dict[str, Objects]] = field(default_factory=dict)
+    _lock: threading.Lock = field(default_factory=threading.Lock)
+    _derived: dict[Hashable, Any] = field(default_factory=dict)
+
+    def list(self, api_version: str, kind: str, namespace: str = "") -> Objects:
+        """All objects of a kind, in every namespace or in one. Do not change what it returns."""
+        with self._lock:
+            key = (api_version, kind)
+            if key not in self._lists:
+                with garbage_collection.paused():
+                    by_namespace = {"": self.client.resource(api_version, kind).list(each_page=_share_equal_parts)}
+                for item in by_namespace[""]:
+                    if name := item["metadata"].get("namespace"):
+                        by_namespace.setdefault(name, []).append(item)
+                self._lists[key] = by_namespace
+            return self._lists[key].get(namespace, [])
+
+    def of_kind(self, group: str, kind: str) -> Objects:
+        """As `list`, in the preferred version. Empty, without a request, if the kind is not served."""
+        served = next((k for k in self.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
+        return self.list(served.api_version, kind) if served else []
+
+    def cached(self, api_version: str, kind: str) -> Objects | None:
+        """Returns the cached list of a kind, or None. Never sends a request or waits for one."""
+        return self._lists.get((api_version, kind), {}).get("")
+
+    @property
+    def read_only(self) -> bool:
+        """Whether a bundled check is observing an existing cluster. One list then serves all; other callers may
+        poll."""
+        return self.client.retries.enabled and self.client.guard.ceiling is Impact.OBSERVE
+
+    def current(self, api_version: str, kind: str, namespace: str = "") -> Objects:
+        """Like `list` in a read-only run. Otherwise, and for a user with only namespaced permissions, queries the
+        server."""
+        if self.read_only:
+            try:
+                return self.list(api_version, kind, namespace)
+            except ApiError as error:
+                if error.status != 403 or not namespace:
+                    raise
+        return self.client.resource(api_version, kind).list(namespace)
+
+    def derived(self, key: Hashable, compute: Callable[[], T]) -> T:
+        """Returns the result of ``compute``. A read-only run caches it under ``key``. Errors are not cached."""
+        if not self.read_only:
+            return compute()
+        value: T = self._derived[key] if key in self._derived else self._derived.setdefault(key, compute())
+        return value
+
+    def forget(self) -> None:
+        """Clears the cache."""
+        with self._lock:
+            self._lists.clear()
+            self._derived.clear()
+            self.turn += 1
+
+
+def _share_equal_parts(page: Objects) -> None:
+    """Deduplicates equal parts of the objects in a large page to save memory: the pods of a workload hardly differ."""
+    parts: dict[bytes, Any] = {}
+    for item in page if len(page) >= 100 else ():
+        _share(item, parts)
+
+
+def _share(parent: Any, parts: dict[bytes, Any]) -> None:
+    for key, value in parent.items() if type(parent) is dict else enumerate(parent):
+        # Version 2 serializes equal values identically, and distinguishes 1 from True.
+        parent[key] = parts.setdefault(marshal.dumps(value, 2), value)
+        if parent[key] is value and type(value) in {dict, list}:
+            _share(value, parts)

@@ -1,0 +1,177 @@
+"""The operations on one kind."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from pytest_k8sha.clusters.kube.discovery import Kind, Requests
+    from pytest_k8sha.clusters.kube.watch import Event
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+Object = dict[str, Any]
+
+FIELD_MANAGER = "pytest-k8sha"
+PAGE = 500
+
+
+def _storage_key(item: Object) -> str:
+    meta = item.get("metadata") or {}
+    return f"{meta.get('namespace') or ''}/{meta.get('name')}"
+
+
+class Resource:
+    """Get, list, create, apply, patch, delete and watch objects of one kind, as plain dictionaries.
+
+    Every method raises `ApiError` and `TransportError`. ``dry_run`` asks the server to rehearse (``dryRun=All``).
+    """
+
+    def __init__(self, client: Requests, kind: Kind) -> None:
+        self.client = client
+        self.kind = kind
+
+    def get(self, name: str, namespace: str = "", *, subresource: str = "") -> Object:
+        return self._typed(self.client.request("GET", self.kind.path(namespace, name, subresource)))
+
+    def find(self, name: str, namespace: str = "") -> Object | None:
+        """The object, or None when there is none."""
+        try:
+            return self.get(name, namespace)
+        except ApiError as error:
+            if error.status == 404:
+                return None
+            raise
+
+    def list(
+        self,
+        namespace: str = "",
+        *,
+        labels: str | None = None,
+        fields: str | None = None,
+        each_page: Callable[[list[Object]], None] | None = None,
+    ) -> list[Object]:
+        """Returns all objects, fetched page by page, with the kind and apiVersion that lists omit. If the continue
+        token expires, lists all objects again in one request, as client-go does.
+
+        The API guarantees no order, so they are sorted by namespace and name, as etcd does."""
+        items: list[Object] = []
+        query: dict[str, Any] = {"limit": PAGE, "labelSelector": labels, "fieldSelector": fields}
+        while True:
+            try:
+                answer = self.client.request("GET", self.kind.path(namespace), query=query)
+            except ApiError as error:
+                if error.status != 410 or not (query.get("continue") and query["limit"]):  # once only
+                    raise
+                items.clear()
+                query.update({"continue": None, "limit": None})
+                continue
+            if each_page:
+                each_page(answer.get("items") or [])
+            items += answer.get("items") or []
+            query["continue"] = answer.get("metadata", {}).get("continue")
+            if not query["continue"]:
+                break
+        return sorted(map(self._typed, items), key=_storage_key)
+
+    def create(self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False) -> Object:
+        where = namespace or (body.get("metadata") or {}).get("namespace", "")
+        query = {"fieldValidation": "Strict", "fieldManager": FIELD_MANAGER, "dryRun": "All" if dry_run else None}
+        full = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
+        return self._typed(self.client.request("POST", self.kind.path(where), query=query, body=full))
+
+    def apply(
+        self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False, force: bool = True
+    ) -> Object:
+        """Server-side apply with strict validation.
+
+        A new object is labelled as belonging to the run. An existing object that the run does not own is changed but
+        never labelled, so that no cleanup deletes it.
+        """
+        ref = ObjectRef.of(dict(body))
+        where = namespace or ref.namespace
+        query = {
+            "fieldValidation": "Strict",
+            "fieldManager": FIELD_MANAGER,
+            "force": force,
+            "dryRun": "All" if dry_run else None,
+        }
+        full: Object = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
+        existing = self.find(ref.name, where)
+        run = self.client.guard.run
+        if existing is None or (existing["metadata"].get("labels") or {}).get(LABEL_RUN) == run.id:
+            full = self.client.guard.stamp(full)
+        path = self.kind.path(where, ref.name)
+        answer = self.client.request("PATCH", path, query=query, body=full, content_type="application/apply-patch+yaml")
+        if existing is None and not dry_run and self.kind.plural == "namespaces" and not self.kind.group:
+            self.client.guard.namespaces.add(ref.name)
+        return self._typed(answer)
+
+    def patch(
+        self,
+        name: str,
+        patch: Any,
+        namespace: str = "",
+        *,
+        subresource: str = "",
+        content_type: str = "application/merge-patch+json",
+        dry_run: bool = False,
+    ) -> Object:
+        """A merge patch by default; a list is a JSON patch with ``application/json-patch+json``."""
+        query = {"dryRun": "All"} if dry_run else None
+        path = self.kind.path(namespace, name, subresource)
+        return self._typed(self.client.request("PATCH", path, query=query, body=patch, content_type=content_type))
+
+    def replace(
+        self, body: Mapping[str, Any], namespace: str = "", *, subresource: str = "", dry_run: bool = False
+    ) -> Object:
+        ref = ObjectRef.of(dict(body))
+        path = self.kind.path(namespace or ref.namespace, ref.name, subresource)
+        query = {"dryRun": "All"} if dry_run else None
+        return self._typed(self.client.request("PUT", path, query=query, body=dict(body)))
+
+    def delete(  # noqa: PLR0913, RUF100
+        self,
+        name: str,
+        namespace: str = "",
+        *,
+        uid: str = "",
+        grace: int | None = None,
+        dry_run: bool = False,
+        missing_ok: bool = False,
+    ) -> None:
+        """Deletes in the background. ``uid`` is a precondition, ``grace`` is in seconds, and ``missing_ok`` ignores an
+        object that is already gone (404)."""
+        options: Object = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
+        if uid:
+            options["preconditions"] = {"uid": uid}
+        if grace is not None:
+            options["gracePeriodSeconds"] = grace
+        if dry_run:
+            options["dryRun"] = ["All"]  # the server ignores the query if there is a body
+        query = {"dryRun": "All"} if dry_run else None
+        try:
+            self.client.request("DELETE", self.kind.path(namespace, name), query=query, body=options)
+        except ApiError as error:
+            if not missing_ok or error.status != 404:
+                raise
+
+    def watch(
+        self, namespace: str = "", *, labels: str | None = None, fields: str | None = None, timeout: float = 30.0
+    ) -> Iterator[Event]:
+        """Events from now on, for ``timeout`` seconds (see `pytest_k8sha.clusters.kube.watch`)."""
+        from pytest_k8sha.clusters.kube.watch import watch
+
+        return watch(self, namespace, labels=labels, fields=fields, timeout=timeout)
+
+    def _typed(self, item: Any) -> Object:
+        if not isinstance(item, dict):
+            return {}
+        item.setdefault("kind", self.kind.kind)  # the items of a list come without
+        item.setdefault("apiVersion", self.kind.api_version)
+        return item

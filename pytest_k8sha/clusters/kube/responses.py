@@ -1,0 +1,61 @@
+"""The responses of an API server: objects, and the Status of a rejected request."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import ApiError, TransportError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    import urllib3
+
+LONGEST_MESSAGE = 20_000
+"""How many characters an error keeps of a response that is not a Status, such as that of ``/readyz?verbose``."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A response. The names in ``headers`` are lower case. The ``body`` of a rejection has its reason and message."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: Any
+
+
+def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
+    """The parsed body (text where it is not JSON). Raises `ApiError` for a status of 400 or more, and `TransportError`
+    for a body that was cut."""
+    raw = response.data
+    parsed: Any = raw.decode("utf-8", "replace")
+    if "json" in response.headers.get("Content-Type", ""):
+        try:
+            parsed = json.loads(raw)
+        except ValueError as error:
+            raise TransportError("truncated", method=method, path=path, cause=str(error)) from error
+    if response.status < 400:
+        return parsed
+    status: dict[str, Any] = parsed if isinstance(parsed, dict) else {"message": str(parsed)[:LONGEST_MESSAGE]}
+    after = response.headers.get("Retry-After", "")
+    raise ApiError(
+        response.status,
+        method=method,
+        path=path,
+        reason=status.get("reason") or response.reason or "",
+        message=status.get("message", ""),
+        details=status.get("details"),
+        retry_after=float(after) if after.isdigit() else None,
+    )
+
+
+def status_object(body: bytes | None) -> dict[str, Any]:
+    """Returns the Status of a rejected upgrade. If the body is not a Status, its text becomes the message."""
+    text = (body or b"").decode("utf-8", "replace")
+    try:
+        parsed = json.loads(text)
+    except ValueError:
+        return {"message": text[:2000]}
+    return parsed if isinstance(parsed, dict) else {"message": text[:2000]}

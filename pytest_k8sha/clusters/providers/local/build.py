@@ -1,0 +1,185 @@
+"""Builds the binaries from Go modules with ``go build``, if no prebuilt ones are available.
+
+``k8s.io/kubernetes`` and etcd replace some of their modules with local folders, which only the main module may do. So a
+generated module requires them and pins the replaced modules by version. KWOK is built as published. The flags make the
+build independent of its path and a third faster: no debug information is generated, which the linker would drop, and
+the compiler collects garbage less often.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
+from pytest_k8sha.core import clock, files, processes, temporary
+from pytest_k8sha.core.errors import ProgramUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.providers.local.components import Family
+
+_STAGING = re.compile(r"^\s+(k8s\.io/[a-z-]+) => \./staging", re.MULTILINE)
+_GO_LINE = re.compile(r"^go (\S+)", re.MULTILINE)
+_BUILD_TIMEOUT = 3600.0
+_FETCH_TIMEOUT = 1200.0
+_KUBERNETES_COMMANDS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_KWOK = "sigs.k8s.io/kwok"
+_FLAGS = "-trimpath -buildvcs=false -gcflags=all=-dwarf=false"
+_PLAIN = ("-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false")
+"""Disables inlining outside the standard library for KWOK, which saves a fifth of the build; its load is light."""
+_STANDARD = ("net/http/pprof", "html/template", "encoding/xml", "archive/tar")
+"""These import nearly all that the programs use of the standard library."""
+_STAMP = "k8s.io/component-base/version"
+SECONDS = {"kubernetes": 720, "etcd": 100, "kwok": 110}
+"""The duration of a first build on two CPUs."""
+
+
+def go() -> Path | None:
+    """The Go tool, if there is one."""
+    path = shutil.which("go")
+    return Path(path) if path else None
+
+
+class Builder:
+    """Builds programs; ``folder`` keeps the modules that name their sources."""
+
+    def __init__(self, tool: Path, folder: Path, progress: Progress) -> None:
+        self._go, self._folder, self._progress = tool, folder, progress
+        self._env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": _FLAGS, "GOGC": "400"}
+
+    def build(self, family: Family, target: Path) -> None:
+        """Builds the family's binaries and moves each atomically into ``target``. Raises `ProgramFailed` with the tail
+        of the compiler's output."""
+        deadline = clock.Deadline(_BUILD_TIMEOUT)
+        self._progress(f"{family}: building it from source; a first build takes about {span(SECONDS[family.name])}")
+        target.mkdir(parents=True, exist_ok=True)
+        # Compile the standard library while the modules download, when the CPUs would be idle.
+        with ThreadPoolExecutor(1) as pool:
+            standard = pool.submit(self._run, target, ["build", *_STANDARD], _BUILD_TIMEOUT)
+            module, packages, flags = self._sources(family)
+            self._run(module, ["list", "-deps", *packages], _FETCH_TIMEOUT)
+            standard.result()
+        with temporary.folder(target) as output:
+            self._compile(family, module, packages, flags, output)
+            for name, package in zip(family.programs, packages, strict=True):
+                with files.replacing(target / name, mode=0o755) as part:
+                    _output(output, package).replace(part)
+        self._progress(f"{family}: built in {span(deadline.spent)}")
+
+    def _sources(self, family: Family) -> tuple[Path, list[str], str]:
+        """The folder of a module that names the sources, the packages of the programs, and what the linker stamps."""
+        match family.name:
+            case "kubernetes":
+                packages = [f"k8s.io/kubernetes/cmd/{name}" for name in family.programs]
+                return self._kubernetes(family.version), packages, _stamps(family.version)
+            case "etcd":
+                modules = {"etcd": "go.etcd.io/etcd/server/v3"}
+                packages = [modules.get(name, f"go.etcd.io/etcd/{name}/v3") for name in family.programs]
+                return self._etcd(family.version), packages, ""
+            case "kwok":
+                return self._published(f"{_KWOK}@v{family.version}"), [f"{_KWOK}/cmd/kwok"], ""
+            case _:
+                raise ProgramUnavailable("this program cannot be built from source", value=family.name)
+
+    def _compile(self, family: Family, module: Path, packages: list[str], flags: str, output: Path) -> None:
+        # Those that an earlier build compiled are not counted, nor are they among the names that -v writes.
+        build_flags = _PLAIN if family.name == "kwok" else ()
+        stale = ["list", "-deps", *build_flags, "-f", "{{if .Stale}}{{.ImportPath}}{{end}}", *packages]
+        package_count = len(self._run(module, stale, _FETCH_TIMEOUT).split())
+        pace = ProgressReporter(self._progress, str(family))
+        arguments = ["build", "-v", *build_flags, "-ldflags", f"-s -w {flags}", "-o", f"{output}{os.sep}", *packages]
+        processes.run(
+            [self._go, *arguments],
+            timeout=_BUILD_TIMEOUT,
+            env=self._env,
+            cwd=module,
+            die_with_parent=True,
+            watch=lambda stderr: pace.reaches(stderr.count("\n"), package_count, "packages compiled"),
+        )
+
+    def _kubernetes(self, version: str) -> Path:
+        module = self._folder / f"kubernetes-{version}"
+        with self._creating(module) as is_new:
+            if is_new:
+                self._progress(f"Kubernetes {version}: fetching its modules")
+                source = Path(self._module(f"k8s.io/kubernetes@v{version}")["GoMod"]).read_text()
+                staging = [match[1] for match in _STAGING.finditer(source)]
+                lines = [f"\t{path} => {path} v0.{version.removeprefix('1.')}" for path in staging]
+                language = _GO_LINE.search(source)
+                head = f"module k8sha/kubernetes\n\ngo {language[1] if language else '1.24'}\n"
+                requirement = f"\nrequire k8s.io/kubernetes v{version}\n\nreplace (\n" + "\n".join(lines) + "\n)\n"
+                (module / "go.mod").write_text(head + requirement)
+                imports = "".join(f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in _KUBERNETES_COMMANDS)
+                (module / "tools.go").write_text(f"//go:build tools\n\npackage tools\n\nimport (\n{imports})\n")
+                self._run(module, ["mod", "tidy"], _FETCH_TIMEOUT)
+        return module
+
+    def _etcd(self, version: str) -> Path:
+        # Not `etcd-VERSION`: there earlier releases keep a module without the tools.
+        module = self._folder / f"etcd-and-tools-{version}"
+        with self._creating(module) as is_new:
+            if is_new:
+                (module / "go.mod").write_text("module k8sha/etcd\n\ngo 1.24\n")
+                modules = [f"go.etcd.io/etcd/{name}/v3@v{version}" for name in ("server", "etcdctl", "etcdutl")]
+                self._run(module, ["get", *modules], _FETCH_TIMEOUT)
+        return module
+
+    def _published(self, module: str) -> Path:
+        """The folder of a module as it was published; nothing is written there."""
+        return Path(self._module(module)["Dir"])
+
+    @contextlib.contextmanager
+    def _creating(self, module: Path) -> Iterator[bool]:
+        """Yields whether the block must create the module in its folder, which is then empty. Holds a lock
+        meanwhile."""
+        from filelock import FileLock
+
+        self._folder.mkdir(parents=True, exist_ok=True)
+        with FileLock(module.with_name(f"{module.name}.lock"), timeout=_FETCH_TIMEOUT):
+            done = module / "done"
+            if done.exists():
+                yield False
+                return
+            shutil.rmtree(module, ignore_errors=True)
+            module.mkdir()
+            yield True
+            done.touch()
+
+    def _module(self, module: str) -> Mapping[str, str]:
+        """The output of `go mod download` for a module at a version."""
+        self._folder.mkdir(parents=True, exist_ok=True)
+        answer: Mapping[str, str] = json.loads(
+            self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)
+        )
+        return answer
+
+    def _run(self, module: Path, arguments: list[str], timeout: float) -> str:
+        done = processes.run([self._go, *arguments], timeout=timeout, env=self._env, cwd=module, die_with_parent=True)
+        return done.stdout
+
+
+def _stamps(version: str) -> str:
+    """The linker flags that set the version of Kubernetes binaries."""
+    stamps = {
+        "gitVersion": f"v{version}",
+        "gitMajor": "1",
+        "gitMinor": version.split(".")[1],
+        "gitTreeState": "clean",
+        "buildDate": "1970-01-01T00:00:00Z",
+    }
+    return " ".join(f"-X {_STAMP}.{key}={value}" for key, value in stamps.items())
+
+
+def _output(folder: Path, package: str) -> Path:
+    """Where ``go build`` puts a program: it is called as its package, without the number of a major version."""
+    stem = package.removesuffix("/v3")
+    return folder / stem.rpartition("/")[2]

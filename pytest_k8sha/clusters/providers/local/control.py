@@ -1,0 +1,55 @@
+"""Sends commands to the supervisor of a cluster."""
+
+from __future__ import annotations
+
+import json
+import socket
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.providers.local import layout
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+_ORDER_TIMEOUT = 30.0
+
+
+class SupervisorGone(EnvironmentFailure):
+    """The cluster's supervisor does not respond. Retryable, since it may still be starting."""
+
+    retryable = True
+
+
+class Control:
+    """Speaks to the supervisor of the cluster in ``place``."""
+
+    def __init__(self, place: Path) -> None:
+        self.place = place
+
+    def order(self, op: str, *, timeout: float = _ORDER_TIMEOUT, **fields: Any) -> dict[str, Any]:
+        """Sends one command and returns the cluster's status afterwards (see `supervisor`).
+
+        Raises `SupervisorGone` if there is no supervisor, and `UsageError` if it rejects the command.
+        """
+        text = json.dumps({"op": op, **fields}).encode() + b"\n"
+        try:
+            with (
+                files.socket_address(layout.socket_file(self.place)) as address,
+                socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as link,
+            ):
+                link.settimeout(timeout)
+                link.connect(address)
+                link.sendall(text)
+                with link.makefile("rb") as answers:
+                    line = answers.readline()
+        except OSError as error:
+            raise SupervisorGone(f"the supervisor of {self.place.name} does not answer ({error})") from error
+        if not line:
+            raise SupervisorGone(f"the supervisor of {self.place.name} exited without a response")
+        answer: dict[str, Any] = json.loads(line)
+        if "error" in answer:
+            raise UsageError(answer["error"])
+        return answer

@@ -1,0 +1,129 @@
+"""How programs that are not on this machine get there: by the official download, from conda-forge, by ``go build``."""
+
+from __future__ import annotations
+
+import shutil
+import threading
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.providers.local import build, conda, download
+from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.providers.local.components import Family
+    from pytest_k8sha.clusters.providers.local.versions import Versions
+    from pytest_k8sha.core.settings import Settings
+
+NO_DOWNLOAD = "none"
+"""The value of ``K8SHA_MIRROR`` that disables downloads."""
+
+
+@dataclass(frozen=True)
+class ProgramSource:
+    """One source of a family. ``get`` puts its binaries into the cache and returns the family with their version;
+    ``plan`` describes what it would do."""
+
+    name: str
+    plan: str
+    get: Callable[[Family], Family]
+
+
+@dataclass
+class ProgramSources:
+    """Puts programs into the cache. One thread at a time compiles: two would share the processors, and take as long."""
+
+    settings: Settings
+    versions: Versions
+    progress: Progress
+    _compiling: threading.Lock = field(default_factory=threading.Lock)
+    builds: bool = True
+
+    def of(self, family: Family, notes: list[str]) -> list[ProgramSource]:
+        """Returns the sources available on this machine, in order. Adds to ``notes`` why any other is unavailable."""
+        sources = []
+        if self.settings.mirror == NO_DOWNLOAD:
+            notes.append(f"K8SHA_MIRROR={NO_DOWNLOAD} disables downloads")
+        elif None in [download.release_of(name, family.version) for name in family.programs]:
+            notes.append("no official download for this platform")
+        else:
+            name = "mirror" if self.settings.mirror else "download"
+            sources.append(ProgramSource(name, f"downloaded ({family.version})", self._download))
+        client = conda.client()
+        if family.package and client:
+            plan = f"taken from {conda.CHANNEL} by {client.name} ({family.package}{family.range})"
+            sources.append(ProgramSource(conda.CHANNEL, plan, lambda family: self._install(client, family)))
+        elif family.package:
+            notes.append(f"none of {', '.join(conda.CLIENTS)} is available to install it from {conda.CHANNEL}")
+        if not self.builds:
+            return sources
+        if tool := build.go():
+            plan = f"built with go ({family.version}), which takes about {span(build.SECONDS[family.name])}"
+            sources.append(ProgramSource("go build", plan, lambda family: self._build(tool, family)))
+        else:
+            notes.append("Go is not available to build it")
+        return sources
+
+    def get(self, family: Family, notes: list[str]) -> tuple[Family, str]:
+        """Installs a family from the first source that has it. Returns the family with its installed version, and the
+        source's name. Raises `ProgramUnavailable` with the error of each source."""
+        sources = self.of(family, notes)
+        for source in sources:
+            try:
+                return source.get(family), source.name
+            except (download.Unreachable, ProgramFailed, ProgramUnavailable, WaitTimeout) as error:
+                notes.append(str(error))
+                if source is not sources[-1]:
+                    self.progress(f"{family}: {source.name} failed, trying the next source: {error}")
+        raise ProgramUnavailable(
+            f"{family} ({', '.join(family.programs)}) was not found: {'; '.join(notes)}",
+            remedy="set K8SHA_BIN_DIR to a folder that contains it, set K8SHA_MIRROR to a mirror, or install Go",
+        )
+
+    def folder(self, family: Family) -> Path:
+        """Where the cache keeps the family's programs in its version."""
+        return self.settings.cache / "bin" / f"{family.name}-{family.version}"
+
+    def _download(self, family: Family) -> Family:
+        from filelock import FileLock
+
+        folder = self.folder(family)
+        folder.mkdir(parents=True, exist_ok=True)
+        with FileLock(folder / "download.lock"):
+            for name in family.programs:
+                release = download.release_of(name, family.version)
+                assert release is not None  # noqa: S101 - else this way is not open
+                if not (folder / name).exists():
+                    download.fetch(release.at(self.settings.mirror), folder / name, self.progress)
+        return family
+
+    def _install(self, client: Path, family: Family) -> Family:
+        scratch = self.settings.cache / "src" / f"{conda.CHANNEL}-{family.name}{family.range}"
+        pace = ProgressReporter(self.progress, f"{family.name} from {conda.CHANNEL}", usual=conda.SECONDS)
+        self.progress(f"{family.name}: {client.name} is installing {family.package}{family.range} from {conda.CHANNEL}")
+        try:
+            programs = conda.install(client, family, scratch, pace)
+            missing = [name for name in family.programs if not (programs / name).exists()]
+            if missing:
+                raise ProgramUnavailable(f"{family.package} of {conda.CHANNEL} has no {', '.join(missing)}")
+            installed = family.pinned(self.versions.of(programs / family.programs[0]))
+            if not family.takes(installed.version):
+                raise ProgramUnavailable(f"{conda.CHANNEL} gave {installed}, not {family.package}{family.range}")
+            self.folder(installed).mkdir(parents=True, exist_ok=True)
+            for name in family.programs:
+                with files.replacing(self.folder(installed) / name, mode=0o755) as part:
+                    shutil.copyfile(programs / name, part)
+        finally:
+            shutil.rmtree(scratch, ignore_errors=True)
+        return installed
+
+    def _build(self, tool: Path, family: Family) -> Family:
+        with self._compiling:
+            build.Builder(tool, self.settings.cache / "src", self.progress).build(family, self.folder(family))
+        return family

@@ -1,0 +1,255 @@
+"""Where the programs of a cluster come from: looked up in one documented order.
+
+1. the folder ``K8SHA_BIN_DIR``, 2. the folder ``KUBEBUILDER_ASSETS``, 3. ``PATH`` and the cache, 4. the official
+download, 5. conda-forge, 6. ``go build``. A broken binary in 1 or 2 is an error; elsewhere an unsuitable version is
+skipped. Binaries from 4 to 6 go into the cache.
+
+If no Kubernetes version is requested, the newest on this machine is used, else that of the first source.
+"""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.providers.local.commands import APISERVER, PROGRAMS
+from pytest_k8sha.clusters.providers.local.components import (
+    CLIENT,
+    KUBERNETES,
+    NODES,
+    STORE,
+    STORE_TOOLS,
+    Family,
+    parts,
+)
+from pytest_k8sha.clusters.providers.local.program_sources import ProgramSources
+from pytest_k8sha.clusters.providers.local.versions import Versions
+from pytest_k8sha.core import wait
+from pytest_k8sha.core.errors import ProgramUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.core.settings import Settings
+
+ETCD_VERSION, KWOK_VERSION = STORE.version, NODES.version
+_LONGEST_WAIT = 7200.0
+
+
+@dataclass(frozen=True)
+class InstalledProgram:
+    """A program, its version, and where it came from."""
+
+    name: str
+    path: Path
+    version: str
+    source: str
+    notes: tuple[str, ...] = ()
+    """Why locations with a higher precedence were skipped."""
+    named: bool = False
+    """Whether the user named the folder that it is in."""
+
+
+@dataclass
+class Finder:
+    """Finds the binaries for one Kubernetes version. Unless ``exact`` is set, an older version is accepted if it is
+    available sooner. ``store`` defines the accepted etcd versions. Without ``builds``, nothing is compiled."""
+
+    settings: Settings
+    kubernetes: str
+    exact: bool = False
+    progress: Progress = print
+    store: Family = STORE
+    notes: dict[str, list[str]] = field(default_factory=dict)
+    builds: bool = True
+
+    def __post_init__(self) -> None:
+        self._versions = Versions(self.settings.cache / "versions.json")
+        self.ways = ProgramSources(self.settings, self._versions, self.progress, builds=self.builds)
+        servers = replace(KUBERNETES, version=self.kubernetes, exact=self.exact)
+        # KWOK comes first: no package has it, so its build should start early, in parallel with the rest.
+        self.families = (NODES, servers, self.store)
+
+    def all(self) -> dict[str, InstalledProgram]:
+        """Returns all binaries of a cluster, and installs missing families concurrently. Raises `ProgramUnavailable`
+        and `ChecksumMismatch`."""
+        programs: dict[str, InstalledProgram] = {}
+        jobs: dict[str, Callable[[], dict[str, InstalledProgram]]] = {}
+        for family in self.families:
+            installed = self.here(family)
+            if len(installed) == len(family.programs):
+                programs |= installed
+            else:
+                jobs[family.name] = partial(self._install, family)
+        for answer in wait.at_once(jobs, _LONGEST_WAIT).values():
+            if isinstance(answer, Exception):
+                raise answer
+            programs |= answer
+        self._explain_version(programs[APISERVER])
+        return {name: programs[name] for name in PROGRAMS}
+
+    def prepare(self) -> None:
+        """Installs everything that a local cluster can need later, including the tools for etcd snapshots.
+
+        The etcd that comes with those tools also serves clusters, so no older one is installed.
+        """
+        replace(self, store=STORE_TOOLS).all()
+
+    def get(self, name: str) -> InstalledProgram:
+        """One program, whatever the others are."""
+        return self.look(name) or self._install(self.family(name).only(name))[name]
+
+    def ensure(self, family: Family) -> None:
+        """Installs the family unless it is on this machine. Raises `ProgramUnavailable` and `ChecksumMismatch`."""
+        if len(self.here(family)) < len(family.programs):
+            self._install(family)
+
+    def look(self, name: str) -> InstalledProgram | None:
+        """The program if it is on this machine; nothing is downloaded or built."""
+        return self.here(self.family(name).only(name)).get(name)
+
+    def family(self, name: str) -> Family:
+        return next((family for family in (*self.families, CLIENT) if name in family.programs), STORE_TOOLS)
+
+    def wanted(self, name: str) -> str:
+        return self.family(name).version
+
+    def cached(self, name: str) -> Path:
+        """Where the cache keeps it in the version that is downloaded or built."""
+        return self.ways.folder(self.family(name)) / name
+
+    def here(self, family: Family) -> dict[str, InstalledProgram]:
+        """Returns a matching set of a family's installed binaries: those in a folder that the user names and others of
+        their version; else the newest version that is complete."""
+        candidates = {name: self._candidates(name, family) for name in family.programs}
+        preferred = [
+            installation.version
+            for installations in candidates.values()
+            for installation in installations
+            if installation.named
+        ]
+        if preferred:
+            version = preferred[0]
+        else:
+            versions = (
+                {p.version for p in installations if family.takes(p.version)} for installations in candidates.values()
+            )
+            version = max(set.intersection(*versions), key=parts, default="")
+        programs = {}
+        for name, installations in candidates.items():
+            for installation in installations:
+                if installation.named or installation.version == version:
+                    programs[name] = replace(installation, notes=tuple(self.notes[name]))
+                    break
+                self.notes[name].append(
+                    f"{installation.path} is {installation.version}, not {version or family.version}"
+                )
+        return programs
+
+    def _candidates(self, name: str, family: Family) -> list[InstalledProgram]:
+        """The installed copies of the program by precedence, each with the version that it reports."""
+        self.notes[name] = []
+        candidates = []
+        for path, source, preferred in self._search_paths(name, family):
+            try:
+                version = self._versions.of(path)
+            except ProgramUnavailable as error:
+                if preferred:
+                    remedy = f"replace it with {name} {family.version}, or stop using that folder"
+                    raise ProgramUnavailable(error.problem, remedy=remedy) from error
+                self.notes[name].append(error.problem)
+                continue
+            if preferred and not family.counts(version):
+                self.notes[name].append(f"{path} is {version}, not {family.version}")
+                continue
+            candidates.append(InstalledProgram(name, path, version, source, named=preferred))
+        return candidates
+
+    def _search_paths(self, name: str, family: Family) -> Iterator[tuple[Path, str, bool]]:
+        for variable, folder in (
+            ("K8SHA_BIN_DIR", self.settings.bin_dir),
+            ("KUBEBUILDER_ASSETS", self.settings.kubebuilder_assets),
+        ):
+            if folder is None:
+                continue
+            if not folder.is_dir():
+                raise ProgramUnavailable(
+                    f"{variable} is not a folder", value=str(folder), remedy=f"correct {variable}, or unset it"
+                )
+            if (folder / name).exists():
+                yield folder / name, variable, True
+            else:
+                self.notes[name].append(f"{variable} ({folder}) has none")
+        on_path = shutil.which(name)
+        if on_path:
+            yield Path(on_path), "PATH", False
+        for path in sorted((self.settings.cache / "bin").glob(f"{family.name}-*/{name}")):
+            yield path, "cache", False
+
+    def _install(self, family: Family) -> dict[str, InstalledProgram]:
+        """Installs the missing binaries of a family into the cache, under a lock that all processes share."""
+        from filelock import FileLock, Timeout
+
+        folder = self.settings.cache / "bin"
+        folder.mkdir(parents=True, exist_ok=True)
+        which = family.version if family.exact else "any"
+        lock = FileLock(folder / f"{family.name}-{which}.lock")
+        try:
+            lock.acquire(timeout=0)
+        except Timeout:
+            self.progress(f"{family.name}: waiting for another run to install it")
+            lock.acquire(timeout=_LONGEST_WAIT)
+        try:
+            installed = self.here(family)  # another thread may have got it meanwhile
+            missing = tuple(name for name in family.programs if name not in installed)
+            if not missing:
+                return installed
+            requested = family
+            if installed:  # the others have to go with those that the user names
+                requested = replace(family.pinned(next(iter(installed.values())).version), programs=missing)
+            notes = [note for name in missing for note in self.notes[name]]
+            obtained, origin = self.ways.get(requested, notes)
+            new_programs = {
+                name: replace(program, source=origin, notes=tuple(notes))
+                for name, program in self.here(obtained).items()
+            }
+        finally:
+            lock.release()
+        lacking = [name for name in missing if name not in new_programs]
+        if lacking:
+            raise ProgramUnavailable(f"{', '.join(lacking)}: the binary from {origin} is not {obtained}")
+        return installed | new_programs
+
+    def _explain_version(self, server: InstalledProgram) -> None:
+        """Says why a cluster has another Kubernetes version than the newest that is supported."""
+        if server.version != self.kubernetes:
+            why = (
+                f"{server.source} has this one"
+                if server.named
+                else "this is the newest one available without a long build"
+            )
+            self.progress(f"Kubernetes {server.version}: no version was requested, and {why}")
+
+
+@dataclass(frozen=True)
+class EtcdTools:
+    """``etcd``, ``etcdctl`` and ``etcdutl`` for snapshots, also of a cluster that runs on an older etcd; got when first
+    asked for."""
+
+    settings: Settings
+    kubernetes: str
+    progress: Progress = lambda _: None
+
+    def program(self, name: str) -> Path:
+        """Raises `ProgramUnavailable`."""
+        return self._installed(name).path
+
+    def version(self, name: str) -> tuple[int, ...]:
+        return parts(self._installed(name).version)
+
+    def _installed(self, name: str) -> InstalledProgram:
+        return Finder(self.settings, self.kubernetes, progress=self.progress, store=STORE_TOOLS).get(name)

@@ -1,0 +1,131 @@
+"""Adapts the objects of a snapshot, so that the controllers of a twin and KWOK leave them as they are."""
+
+from __future__ import annotations
+
+import uuid
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    is_being_deleted,
+    is_ready,
+    labels_of,
+    name_of,
+    owner_of,
+    value_at,
+)
+from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
+from pytest_k8sha.clusters.providers.twin import origin
+from pytest_k8sha.clusters.providers.twin.snapshot import annotated
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+
+_ABSENT_OWNER = "notcopied"
+"""A suffix of the API version in an owner reference. The garbage collector keeps an object whose owner it cannot look
+up."""
+_SIMULATED = {"kwok.x-k8s.io/node": "copied"}
+_UNREADY = {"k8sha.dev/ready": "false"}
+_ENDLESS = {"k8sha.dev/complete-after": "87600h"}
+_HANDLED_FINALIZERS = ("kubernetes.io/", "batch.kubernetes.io/", "resource.kubernetes.io/", "orphan", "foreground")
+_NODE_LOSS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+_DEFAULT_TOLERATION = 300
+_CONTROL_PLANE_ROLES = (
+    "system:controller:", "system:kube-controller-manager", "system:kube-scheduler", "system:volume-scheduler",
+    "system::", "extension-apiserver-authentication-reader", "system:discovery",
+)  # fmt: skip
+_CONTROL_PLANE_OBJECTS = {
+    ("Service", "default", "kubernetes"),
+    ("Endpoints", "default", "kubernetes"),
+    ("EndpointSlice", "default", "kubernetes"),
+    ("ConfigMap", "kube-system", "extension-apiserver-authentication"),
+    ("ConfigMap", "kube-system", "kube-apiserver-legacy-service-account-token-tracking"),
+}
+
+
+def belongs_to_control_plane(obj: Object) -> bool:
+    """Whether a twin keeps its own object of this name."""
+    return (obj["kind"], obj["metadata"].get("namespace"), name_of(obj)) in _CONTROL_PLANE_OBJECTS
+
+
+class Adaptation:
+    """``toleration`` replaces the 300 seconds for which pods stay on a lost node by default."""
+
+    def __init__(self, snapshot: ClusterSnapshot, toleration: int) -> None:
+        self._snapshot, self._toleration = snapshot, toleration
+        self._ready_nodes = {name_of(node) for node in snapshot["nodes"] if is_ready(node)}
+        self._uids = {
+            obj["metadata"].get("uid")
+            for objects in snapshot.objects.values()
+            for obj in objects
+            if not _identifies_cluster(obj) and not belongs_to_control_plane(obj)
+        }
+
+    def objects(self, resource: str) -> Iterator[Object]:
+        for original in self._snapshot[resource]:
+            if belongs_to_control_plane(original):
+                continue
+            obj = {**original, "metadata": self._metadata(original)}
+            if resource == "nodes":
+                # Not "off", which healing a fault would switch on.
+                obj["metadata"]["labels"] = {**labels_of(obj), HEARTBEAT_LABEL: "on" if is_ready(obj) else "never"}
+                obj = annotated(obj, _SIMULATED)
+            elif resource == "pods":
+                obj = self._pod(obj)
+            elif resource == "jobs.batch":
+                obj["spec"] = _without(obj["spec"], "activeDeadlineSeconds")
+                obj["spec"]["template"] = annotated(obj["spec"]["template"], _ENDLESS)
+            elif resource.endswith(".rbac.authorization.k8s.io") and name_of(obj).startswith(_CONTROL_PLANE_ROLES):
+                # At its start, the API server then adds the permissions that its version of the controllers needs.
+                obj = annotated(obj, {"rbac.authorization.kubernetes.io/autoupdate": "true"})
+            yield obj
+
+    def _metadata(self, obj: Object) -> Object:
+        metadata = dict(obj["metadata"])
+        if _identifies_cluster(obj) or not metadata.get("uid"):
+            metadata["uid"] = str(uuid.uuid4())
+        if owners := metadata.get("ownerReferences"):
+            metadata["ownerReferences"] = [
+                owner if owner["uid"] in self._uids else {**owner, "apiVersion": owner["apiVersion"] + _ABSENT_OWNER}
+                for owner in owners
+            ]
+        if metadata.get("finalizers") and not is_being_deleted(obj):  # no operator would remove the others
+            metadata["finalizers"] = [name for name in metadata["finalizers"] if name.startswith(_HANDLED_FINALIZERS)]
+        return metadata
+
+    def _pod(self, pod: Object) -> Object:
+        node = value_at(pod, "spec.nodeName")
+        if node and not is_ready(pod):
+            pod = annotated(pod, _UNREADY)
+        if owner_of(pod).get("kind") == "Job":
+            pod = annotated(pod, _ENDLESS)
+        if node in self._ready_nodes and (tolerations := pod["spec"].get("tolerations")):
+            pod["spec"] = {**pod["spec"], "tolerations": list(map(self._shortened, tolerations))}
+        return pod
+
+    def _shortened(self, toleration: Object) -> Object:
+        is_default = toleration.get("key") in _NODE_LOSS and toleration.get("tolerationSeconds") == _DEFAULT_TOLERATION
+        return {**toleration, "tolerationSeconds": self._toleration} if is_default else toleration
+
+
+def unmarked(obj: Object) -> Object:
+    """Returns an object of a twin with its original owner references, and without the record of its origin."""
+    metadata = dict(obj["metadata"])
+    owners = metadata.get("ownerReferences") or ()
+    if any(owner["apiVersion"].endswith(_ABSENT_OWNER) for owner in owners):
+        metadata["ownerReferences"] = [{**o, "apiVersion": o["apiVersion"].removesuffix(_ABSENT_OWNER)} for o in owners]
+    if origin.ANNOTATION in annotations_of(obj):
+        metadata["annotations"] = _without(metadata["annotations"], origin.ANNOTATION)
+    return obj if metadata == obj["metadata"] else {**obj, "metadata": metadata}
+
+
+def _identifies_cluster(obj: Object) -> bool:
+    """The uid of kube-system identifies a cluster, and a twin must not be mistaken for its source."""
+    return (obj["kind"], name_of(obj)) == ("Namespace", origin.NAMESPACE)
+
+
+def _without(fields: dict[str, Any], key: str) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if name != key}

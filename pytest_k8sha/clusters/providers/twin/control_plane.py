@@ -1,0 +1,68 @@
+"""Starts the control plane of a copy, which cannot connect to anything but its own etcd."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.providers.base import Request
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.twin import versions
+from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.processes import ProcessId
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.core.safety.journal import Journal
+
+ADMISSION_PLUGINS = {
+    "serviceaccounts": "ServiceAccount",
+    "priorityclasses.scheduling.k8s.io": "Priority",
+    "runtimeclasses.node.k8s.io": "RuntimeClass",
+}
+"""Each plugin is disabled if its objects could not be read, so that it does not report them as missing."""
+_NOWHERE = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "/dev/null/no-egress-from-a-copy"}}}
+_EGRESS = {
+    "apiVersion": "apiserver.k8s.io/v1beta1",
+    "kind": "EgressSelectorConfiguration",
+    "egressSelections": [{"name": name, "connection": _NOWHERE} for name in ("cluster", "controlplane")],
+}
+"""Routes the API server's connections to webhooks, aggregated APIs, nodes and pods to a socket that cannot exist."""
+
+
+def start(request: Request, version: str, options: LocalOptions) -> ClusterState:
+    """Creates a local cluster for a source whose API server has this ``gitVersion``."""
+    egress = request.place / "egress.json"
+    egress.write_text(json.dumps(_EGRESS))
+    isolation = {
+        "kubernetes": options.kubernetes or versions.closest_installed(version),
+        "etcd_args": (*options.etcd_args, f"max-request-bytes={2 * MAX_OBJECT_BYTES}"),
+        "admission_off": (*options.admission_off, "MutatingAdmissionWebhook", "ValidatingAdmissionWebhook"),
+        "apiserver_args": (*options.apiserver_args, f"egress-selector-config-file={egress}"),
+    }
+    return LocalProvider().create(replace(request, options=options.model_copy(update=isolation)))
+
+
+@contextmanager
+def temporary(journal: Journal, create: Callable[[Request], ClusterState]) -> Iterator[ClusterState]:
+    """Journals and creates a local cluster that ends with the block, or with this process."""
+    name = nonce("copy")
+    folder = journal.path.parent / "clusters" / name
+    entry = journal.intent("cluster", cluster=name, provider=LocalProvider.name, place=str(folder))
+    folder.mkdir(mode=0o700, parents=True)
+    options = LocalOptions.model_validate({})
+    state = create(Request(name, None, options, folder, journal, lambda _: None, ProcessId.own()))
+    try:
+        journal.made(entry, made=True)
+        yield state
+    finally:
+        LocalProvider().delete(state)
+        shutil.rmtree(folder, ignore_errors=True)
+        journal.gone([entry])

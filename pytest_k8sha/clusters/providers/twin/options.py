@@ -1,0 +1,58 @@
+"""The options of a twin, and those of the local cluster that holds it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pydantic import BaseModel, Field
+
+from pytest_k8sha.clusters.providers.local.commands import SERVICE_RANGE
+from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.twin.control_plane import ADMISSION_PLUGINS
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+
+_NODES_PER_SECOND = 5
+"""Lengthens the timeout and the grace period of a large twin, which limits its heartbeats to about 25 a second."""
+
+
+class TwinOptions(BaseModel):
+    """Keys of ``--k8sha-cluster NAME=twin[:CONTEXT],…``."""
+
+    model_config = LocalOptions.model_config
+
+    kubeconfig: str | None = Field(default=None, description="the kubeconfig file that has the source's context")
+    snapshot: str | None = Field(default=None, min_length=1, description="a file that `k8sha snapshot` wrote")
+    kubernetes: str = Field(
+        default="",
+        pattern=r"^(v?1\.\d+\.\d+)?$",
+        description="Kubernetes version; empty means the source's minor version, or the closest installed one",
+    )
+    node_grace: int = Field(
+        default=10,
+        ge=5,
+        le=600,
+        description="seconds without heartbeat before a node is NotReady; if unset, 20 or more",
+    )
+    toleration: int = Field(default=5, ge=0, le=600, description="seconds that pods stay on a lost node by default")
+    start_timeout: int = Field(default=120, ge=5, le=3600, description="timeout of each startup step in seconds")
+
+    def local(self, snapshot: ClusterSnapshot) -> LocalOptions:
+        from pytest_k8sha.clusters.kube.objects import value_at
+        from pytest_k8sha.clusters.providers.twin import controllers
+
+        size = len(snapshot["nodes"]) // _NODES_PER_SECOND
+        has_ipv6 = any("IPv6" in (value_at(service, "spec.ipFamilies") or ()) for service in snapshot["services"])
+        return LocalOptions.model_validate(
+            {
+                **self.model_dump(exclude={"kubeconfig", "snapshot"}),
+                "nodes": 1,  # starts KWOK; the loader removes the node
+                "node_grace": self.node_grace if "node_grace" in self.model_fields_set else min(600, max(20, size)),
+                "start_timeout": min(3600, self.start_timeout + size),
+                "leader_elect": False,
+                "admission_off": [name for resource, name in ADMISSION_PLUGINS.items() if resource in snapshot.unread],
+                "apiserver_args": [f"service-cluster-ip-range={SERVICE_RANGE},fd00:10:96::/112"] if has_ipv6 else [],
+                "controller_manager_args": [controllers.flag(snapshot)],
+            }
+        )

@@ -1,0 +1,42 @@
+"""Records in a twin what it is a copy of, so that a snapshot of the twin describes the source."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
+from pytest_k8sha.clusters.providers.twin.snapshot import annotated
+from pytest_k8sha.core.errors import EnvironmentFailure
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+
+NAMESPACE = "kube-system"
+ANNOTATION = "k8sha.dev/copy-of"
+_FIELDS = ("source", "version", "taken", "unread", "notes")
+
+
+def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
+    return annotated(namespace, {ANNOTATION: json.dumps({name: getattr(snapshot, name) for name in _FIELDS})})
+
+
+def restore(snapshot: ClusterSnapshot) -> bool:
+    """If the snapshot was read from a twin, gives it the facts of the twin's source and returns True."""
+    text = next((annotations_of(ns).get(ANNOTATION) for ns in snapshot["namespaces"] if name_of(ns) == NAMESPACE), None)
+    if not text:
+        return False
+    try:
+        facts = json.loads(text)
+        snapshot.source, snapshot.version, snapshot.taken = facts["source"], facts["version"], facts["taken"]
+        snapshot.unread |= facts["unread"]
+        snapshot.notes += facts["notes"]
+    except (ValueError, TypeError, KeyError) as error:
+        raise EnvironmentFailure(
+            f"namespace {NAMESPACE} has an invalid annotation {ANNOTATION}",
+            remedy="create the twin again, or remove the annotation if the cluster is not a twin",
+        ) from error
+    for resource in snapshot.unread:
+        snapshot.objects.pop(resource, None)
+    return True

@@ -1,0 +1,171 @@
+"""The `twin` provider: copies a cluster, or a snapshot file, to a local control plane."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube import kubeconfig
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.twin import control_plane
+from pytest_k8sha.clusters.providers.twin.options import TwinOptions
+from pytest_k8sha.core import temporary
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.model import Impact, Run
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from contextlib import AbstractContextManager
+
+    from pydantic import BaseModel
+
+    from pytest_k8sha.clusters.providers.base import ClusterState, Request
+    from pytest_k8sha.clusters.providers.local.layout import Layout
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.safety.journal import Journal
+
+
+@dataclass(frozen=True)
+class About:
+    """What a twin is a copy of. The first four fields are those of its `ClusterSnapshot`."""
+
+    source: str
+    version: str
+    taken: str
+    unread: dict[str, str]
+    gaps: list[str]
+    differences: list[str]
+    """How the twin differed from the snapshot after its controllers had run. They are among the ``gaps`` too."""
+    unenforced_policies: dict[str, str]
+
+
+def about(state: ClusterState) -> About:
+    return About(**state.details["about"])
+
+
+def temporary_twin(snapshot: ClusterSnapshot, journal: Journal) -> AbstractContextManager[ClusterState]:
+    """A twin that ends with the block, or with this process."""
+    return control_plane.temporary(journal, lambda request: _create(request, snapshot, TwinOptions(), ""))
+
+
+class TwinProvider(LocalProvider):
+    """See `pytest_k8sha.clusters.providers.base.Provider`."""
+
+    name = "twin"
+    options: type[BaseModel] = TwinOptions
+    takes_argument = True
+
+    def check_source(self, argument: str | None, options: TwinOptions) -> None:
+        """Raises `UsageError` for two sources, and for a file that is not a snapshot."""
+        from pytest_k8sha.clusters.providers.twin import snapshot_file
+
+        if options.snapshot and (argument or options.kubeconfig):
+            raise UsageError(
+                "a twin copies either a context or a snapshot file",
+                remedy="write NAME=twin:CONTEXT or NAME=twin,snapshot=FILE",
+            )
+        if options.snapshot:
+            snapshot_file.check_header(Path(options.snapshot))
+
+    def has_source(self, state: ClusterState, argument: str | None, options: TwinOptions) -> bool:
+        """Whether a kept twin is a copy of this context, or of this version of the file."""
+        return bool(state.details["source"] == _source_id(argument, options))
+
+    def create(self, request: Request) -> ClusterState:
+        from pytest_k8sha.clusters.providers.twin import installation, snapshot_file
+
+        options = request.options
+        assert isinstance(options, TwinOptions)  # noqa: S101 - the registry pairs provider and options
+        source = _source_id(request.argument, options)
+        snapshot = snapshot_file.load(Path(options.snapshot)) if options.snapshot else _read(request, options)
+        if not options.kubernetes:
+            installation.install(snapshot.version, request.progress)
+        state = _create(request, snapshot, options, source)
+        state.details["source_facts"] = _source_facts(snapshot, request.argument, options)
+        state.save()
+        return state
+
+    def about(self, state: ClusterState) -> About:
+        return about(state)
+
+    def capabilities(self, state: ClusterState) -> Mapping[str, str]:
+        """Omits those of the control plane, which is not the source's."""
+        facts = about(state)
+        return {
+            "faults:heartbeat": super().capabilities(_as_local(state))["faults:heartbeat"],
+            "issuer": "the copy's CA key is available",
+            "nodes:copied": " ".join([f"a copy of {facts.source} ({facts.version}) at {facts.taken}.", *facts.gaps]),
+        }
+
+    @staticmethod
+    def _layout(state: ClusterState) -> Layout:
+        return LocalProvider._layout(_as_local(state))  # noqa: SLF001 - the overridden method
+
+
+def _as_local(state: ClusterState) -> ClusterState:
+    return replace(state, options=state.details["local"])
+
+
+def _context(argument: str | None, options: TwinOptions) -> kubeconfig.Context:
+    try:
+        return kubeconfig.load(options.kubeconfig, argument)
+    except UsageError as error:  # the rest of the fleet continues, as with the provider `context`
+        raise EnvironmentFailure(str(error)) from error
+
+
+def _source_id(argument: str | None, options: TwinOptions) -> str:
+    if options.snapshot:
+        path = Path(options.snapshot).resolve()
+        return f"{path} {path.stat().st_mtime_ns}"
+    context = _context(argument, options)
+    return f"{context.name} {context.server}"
+
+
+def _source_facts(snapshot: ClusterSnapshot, argument: str | None, options: TwinOptions) -> dict[str, str]:
+    """Exceptions, baselines and fix scripts refer to the source, not to the twin."""
+    uids = {namespace["metadata"]["name"]: namespace["metadata"].get("uid") for namespace in snapshot["namespaces"]}
+    facts = {
+        "source_uid": uids.get("kube-system"),
+        "source_context": None if options.snapshot else _context(argument, options).name,
+        "source_kubeconfig": options.kubeconfig,
+    }
+    return {name: value for name, value in facts.items() if value}
+
+
+def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.list_cache import Snapshot
+    from pytest_k8sha.clusters.providers.twin import reader
+    from pytest_k8sha.core.safety.guard import Guard
+
+    context = _context(request.argument, options)
+    request.progress(f"reading {context.name}")
+    guard = Guard(context.name, Impact.OBSERVE, Run(id="twin", owner="twin", expires=0))
+    # The folder `config` is removed with the cluster, also after a SIGKILL.
+    (request.place / "config").mkdir(mode=0o700, exist_ok=True)
+    with temporary.folder(request.place / "config") as private:
+        client = Client(context.connector(private), guard=guard, private=private)
+        client.retries.enabled = True
+        return reader.read(Snapshot(client), context.name)
+
+
+def _create(request: Request, snapshot: ClusterSnapshot, options: TwinOptions, source: str) -> ClusterState:
+    from pytest_k8sha.clusters.providers.twin import gaps, loader, policies
+
+    local = control_plane.start(request, snapshot.version, options.local(snapshot))
+    try:
+        request.progress(f"copying {len(snapshot['nodes'])} nodes and {len(snapshot['pods'])} pods")
+        loaded, differences = loader.load(local, snapshot)
+        version = local.details["version"]
+        for sentence in (*gaps.other_version(loaded, version), *loaded.notes):
+            request.progress(sentence)
+        unknown, unenforced = gaps.gaps(loaded, version), policies.unenforced(loaded)
+        facts = About(loaded.source, loaded.version, loaded.taken, loaded.unread, unknown, differences, unenforced)
+        details = {**local.details, "local": local.options, "about": asdict(facts), "source": source}
+        state = replace(local, provider=TwinProvider.name, options=options.model_dump(mode="json"), details=details)
+        state.save()
+    except BaseException:
+        LocalProvider().delete(local)
+        raise
+    return state

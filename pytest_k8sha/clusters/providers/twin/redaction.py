@@ -1,0 +1,262 @@
+"""Removes the values that may be secret from objects. Redaction is idempotent and never changes its input.
+
+Built-in kinds have a known schema, so their free-form fields are replaced. In a custom resource every string is
+replaced, except in the fields that identify, select and place workloads.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import group_of, value_at
+from pytest_k8sha.clusters.kube.resources import PAGE
+from pytest_k8sha.clusters.providers.twin import placeholders
+from pytest_k8sha.clusters.providers.twin.placeholders import placeholder
+from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.safety.free_text import HARMLESS, SENSITIVE, redact_text
+from pytest_k8sha.core.safety.redact import is_credential
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.clusters.kube.resources import Object
+
+
+class _Mode(Enum):
+    KNOWN = auto()
+    """Strings are kept, except in free-form fields."""
+    UNKNOWN = auto()
+    """Strings are replaced, except in `_PUBLIC_FIELD`."""
+    VARIABLES = auto()
+    """A list of names and values, of which the names and references are kept."""
+    SECRET = auto()
+    """All strings and numbers are replaced."""
+
+
+_KNOWN_KIND = re.compile(
+    r".*/(.*NetworkPolicy|.*NetworkSet|ReferenceGrant)|(hnc\.x-k8s|snapshot\.storage\.k8s)\.io/.*|karpenter\.sh/.*"
+    r"|(capsule\.clastix\.io|multitenancy\.example\.com)/Tenant|.*projectcalico\.org/Tier"
+)
+"""Custom resources that checks evaluate as a whole, as ``GROUP/KIND``."""
+_LABELS = frozenset({"labels", "matchLabels", "nodeSelector", "selector"})
+_VARIABLES = re.compile(
+    r"env|.*Env|.*[eE]nv(s|ironment|(ironment)?_?[vV]ar(iable)?s)|proxyMetadata|.*[hH]eaders|headerMatches"
+)
+_FREE_FORM = frozenset({"parameters", "volumeAttributes", "options", "attachmentMetadata", "mountOptions", "raw"})
+_SECRET_FIELD = re.compile(r"data|.*Data|value|values.*|.*Values|vars|variables|substitute")
+_KNOWN_FIELD = re.compile(
+    r"selector|(label|namespace|peer|pod|workload)Selector|matchExpressions|requirements|(startupT|t)aints|tolerations|affinity"
+    r"|topologySpreadConstraints|ownerReferences|accessModes"
+    r"|.*[nN]ode(Label)?Selector(s|Terms)?|nodeAffinity|allowedTopologies"
+)
+_POD_FIELD = re.compile(
+    r"(c|initC|ephemeralC)ontainers|volumes|imagePullSecrets|securityContext|dnsConfig|host(Aliases|nameOverride)"
+    r"|(readiness|scheduling)Gates|resources|resourceClaims|overhead|schedulerName|serviceAccount|subdomain|workloadRef"
+)
+"""The fields of a pod spec whose strings no other pattern keeps."""
+_PUBLIC_FIELD = re.compile(
+    r"name|namespaces?|kinds?|apiVersion|apiGroups?|group|uid|type|status|phase|state|reason|mode|scope|from|protocol"
+    r"|image|version|schedule|hostnames?|zones?|topologyKey|storageClass|fsType|currentPrimary|stableRS|currentPodHash"
+    r"|(service|serviceAccount|node|cluster|controller|section|claim|.*Class)Name|.*(Policy|Action|Time(stamp)?)"
+)
+_SECRET_REFERENCE = re.compile(r".*[sS]ecret(Name|-name|-namespace|ProviderClass)")
+_PUBLIC_VALUE = re.compile(r"[\w .,:/*+-]{0,253}(@sha256:\w+)?")
+_PROSE = frozenset({"description", "example", "externalDocs", "title", "deprecationWarning"})
+_CONSTRAINTS = (
+    *("enum", "pattern", "format", "minLength", "maxLength", "minimum", "exclusiveMinimum", "maximum"),
+    *("exclusiveMaximum", "x-kubernetes-validations"),
+)
+_MANAGER = ("manager", "operation", "apiVersion", "time", "subresource", "fieldsType")
+
+
+def redact(obj: Object) -> Object:
+    """Returns the object as a snapshot holds it. See `placeholders.placeholder` for which results are comparable."""
+    return _Redaction().of(obj)
+
+
+def redact_all(objects: Sequence[Object]) -> list[Object]:
+    """Parts that the objects of a page share are redacted once, and remain shared."""
+    redacted: list[Object] = []
+    for start in range(0, len(objects), PAGE):
+        redacted += map(_Redaction().of, objects[start : start + PAGE])
+    return redacted
+
+
+class _Redaction:
+    def __init__(self) -> None:
+        self._results: dict[tuple[int, str, _Mode], Any] = {}
+
+    def of(self, obj: Object) -> Object:
+        group, kind = group_of(obj), obj.get("kind", "")
+        mode = _mode_of_kind(group, kind)
+        result: Object = {}
+        for key, value in obj.items():
+            if key in {"apiVersion", "kind"}:
+                result[key] = value
+            elif key == "metadata":
+                result[key] = self._metadata(value, kind)
+            elif not group and key in {"data", "binaryData", "stringData"}:
+                result.setdefault(key.replace("stringData", "data"), {}).update(dict.fromkeys(value or (), ""))
+            elif (group, key) == ("apiextensions.k8s.io", "spec"):
+                result[key] = self._definition(value)
+            elif kind.endswith("AdmissionPolicy") and (group, key) == ("admissionregistration.k8s.io", "spec"):
+                result[key] = _policy(value)
+            elif (kind, key) == ("ControllerRevision", "data"):  # operators store their own kinds here
+                result[key] = self._value(value, "", _Mode.UNKNOWN)
+            else:
+                result[key] = self._value(value, key, mode)
+        return result
+
+    def _definition(self, spec: Object) -> Object:
+        mode = _mode_of_kind(str(spec.get("group")), str(value_at(spec, "names.kind")))
+        return {
+            key: self._schema(value, "", mode) if key == "versions" else self._value(value, key, _Mode.KNOWN)
+            for key, value in spec.items()
+        }
+
+    def _schema(self, schema: Any, field: str, mode: _Mode) -> Any:
+        """Drops descriptions and examples, which are most of a CustomResourceDefinition, and redacts defaults."""
+        if isinstance(schema, list):
+            return [self._schema(item, field, mode) for item in schema]
+        if not isinstance(schema, dict):
+            return schema
+        result, inner = {}, _mode_of(field, mode)
+        for key, value in schema.items():
+            if key == "properties" and isinstance(value, dict):
+                result[key] = {name: self._schema(item, str(name), inner) for name, item in value.items()}
+            elif key in {"default", "enum"}:
+                result[key] = value
+            elif key not in _PROSE:
+                result[key] = self._schema(value, field, mode)
+        if (inner is _Mode.SECRET and SENSITIVE.search(field)) or "://" in str(result.get("enum")):
+            result.pop("enum", None)
+        if "default" in result:
+            result["default"] = self._default(result["default"], result, field, mode)
+        return result
+
+    def _default(self, value: Any, schema: Any, field: str, mode: _Mode) -> Any:
+        """A default must satisfy its schema, so a field that gets a placeholder loses its constraints."""
+        schema = schema if isinstance(schema, dict) else {}
+        if isinstance(value, list):
+            return [self._default(item, schema.get("items"), field, mode) for item in value]
+        if isinstance(value, dict):
+            fields, other = schema.get("properties") or {}, schema.get("additionalProperties")
+            inner = _mode_of(field, mode)
+            return {
+                name: self._default(item, fields.get(name, other), str(name), inner) for name, item in value.items()
+            }
+        is_plain = not isinstance(value, str) or value in ("/", redact_text(value), *(schema.get("enum") or ()))
+        if is_plain and not SENSITIVE.search(field):
+            return value
+        if (redacted := self._value(value, field, mode)) != value:
+            for key in _CONSTRAINTS:
+                schema.pop(key, None)
+        return redacted
+
+    def _metadata(self, metadata: Object, kind: str) -> Object:
+        result = {key: value for key, value in metadata.items() if key != "managedFields"}
+        if "annotations" in metadata:
+            result["annotations"] = self._value(metadata["annotations"], "annotations", _Mode.KNOWN)
+        if kind != "Pod" and (managers := metadata.get("managedFields")):
+            result["managedFields"] = [{key: entry[key] for key in _MANAGER if key in entry} for entry in managers]
+        return result
+
+    def _value(self, value: Any, key: str, mode: _Mode) -> Any:
+        if isinstance(value, str):
+            return _string(value, key, _mode_of(key, mode))
+        if not isinstance(value, (dict, list)):
+            return 0 if type(value) in {int, float} and _mode_of(key, mode) is _Mode.SECRET else value
+        identity = (id(value), key, mode)
+        if identity not in self._results:
+            result = self._mapping(value, key, mode) if isinstance(value, dict) else self._list(value, key, mode)
+            self._results[identity] = value if result == value else result
+        return self._results[identity]
+
+    def _list(self, items: list[Any], key: str, mode: _Mode) -> list[Any]:
+        is_arguments = key in {"command", "args"} and mode is not _Mode.SECRET
+        if is_arguments and not any(isinstance(item, (dict, list)) for item in items):
+            return placeholders.command_line(list(map(str, items)), has_program=key == "command")
+        if is_arguments or _mode_of(key, mode) is _Mode.VARIABLES:
+            return [self._variable(item) for item in items]
+        return [self._value(item, key, mode) for item in items]
+
+    def _variable(self, variable: Any) -> Any:
+        if not isinstance(variable, dict):
+            return self._value(variable, "", _Mode.SECRET)
+        modes = {"name": _Mode.KNOWN, "valueFrom": _Mode.KNOWN}
+        return {key: self._value(value, key, modes.get(key, _Mode.SECRET)) for key, value in variable.items()}
+
+    def _mapping(self, fields: Object, key: str, mode: _Mode) -> Object:
+        mode = _mode_of(key, mode)
+        if mode in {_Mode.KNOWN, _Mode.UNKNOWN}:
+            if key == "annotations":
+                return {name: self._annotation(name, value) for name, value in fields.items()}
+            if key in _LABELS and all(isinstance(value, str) for value in fields.values()):
+                return fields
+            if key == "conditions" and fields.get("type") == "PodScheduled":
+                return fields
+            if key == "template" and isinstance(fields.get("spec"), dict) and "containers" in fields["spec"]:
+                return {name: self._template_field(value, str(name), mode) for name, value in fields.items()}
+        return {name: self._value(value, str(name), mode) for name, value in fields.items()}
+
+    def _annotation(self, name: str, value: Any) -> Any:
+        if isinstance(value, (dict, list)):  # some operators group annotations by component
+            return self._value(value, "", _Mode.SECRET)
+        return placeholders.annotation(name, str(value or ""))
+
+    def _template_field(self, value: Any, key: str, mode: _Mode) -> Any:
+        """In a custom resource, a template with containers can also have fields that no pod has."""
+        if key == "spec" and mode is _Mode.UNKNOWN:
+            return {
+                name: self._value(item, str(name), _Mode.KNOWN if _POD_FIELD.fullmatch(str(name)) else mode)
+                for name, item in value.items()
+            }
+        return self._value(value, key, _Mode.KNOWN if key in {"metadata", "$patch"} else mode)
+
+
+def _mode_of_kind(group: str, kind: str) -> _Mode:
+    return _Mode.KNOWN if group in BUILT_IN_GROUPS or _KNOWN_KIND.fullmatch(f"{group}/{kind}") else _Mode.UNKNOWN
+
+
+@lru_cache(maxsize=4096)
+def _mode_of(key: str, parent: _Mode) -> _Mode:
+    if parent in {_Mode.SECRET, _Mode.VARIABLES}:
+        return _Mode.SECRET
+    if _SECRET_REFERENCE.fullmatch(key):
+        return _Mode.KNOWN
+    if parent is _Mode.KNOWN and not key.isidentifier():  # the key of a map, such as the resource example.com/token
+        return parent
+    if _VARIABLES.fullmatch(key):
+        return _Mode.VARIABLES
+    if parent is _Mode.KNOWN:
+        if key in {"message", "data"} or (is_credential(key) and key != "serviceAccountToken"):
+            return _Mode.SECRET
+        return _Mode.UNKNOWN if key in _FREE_FORM else parent
+    if _SECRET_FIELD.fullmatch(key) or (SENSITIVE.search(key) and not key.endswith(("Ref", "secretObjects"))):
+        return _Mode.SECRET
+    return _Mode.KNOWN if _KNOWN_FIELD.fullmatch(key) else parent
+
+
+def _string(value: str, key: str, mode: _Mode) -> str:
+    if mode is _Mode.KNOWN:
+        if key == "path" and "?" in value:
+            path, _, query = value.partition("?")
+            return f"{path}?{placeholder(query)}"
+        is_url = "://" in value and not key.endswith(("xpression", "ID", "Handle"))
+        return placeholders.url(value) if is_url else value
+    if mode is _Mode.UNKNOWN:
+        is_public = _PUBLIC_FIELD.fullmatch(key) and _PUBLIC_VALUE.fullmatch(value) and "://" not in value
+        if is_public or HARMLESS.fullmatch(value):
+            return value
+    return placeholder(value)
+
+
+def _policy(spec: Object) -> Object:
+    """Keeps the expressions of an admission policy, unless it sets environment variables."""
+    if not re.search(r"\benv\b", str(spec.get("mutations"))):
+        return spec
+    no_change = {"patchType": "JSONPatch", "jsonPatch": {"expression": "[]"}}
+    return {**spec, "variables": [], "mutations": [no_change]}

@@ -1,0 +1,50 @@
+"""The objects of a cluster at one time, without secret values."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
+
+CONNECTION_REMEDY = "check the connection to the API server and its health, and copy the cluster again"
+
+
+@dataclass
+class ClusterSnapshot:
+    """``objects`` and ``unread`` are keyed by resource, such as ``pods`` or ``deployments.apps``. Objects may share
+    equal parts: do not change them."""
+
+    source: str
+    version: str
+    """The ``gitVersion`` of the API server."""
+    taken: str
+    """An RFC 3339 timestamp."""
+    objects: dict[str, list[Object]] = field(default_factory=dict)
+    unread: dict[str, str] = field(default_factory=dict)
+    """The resources that could not be listed, each with the reason."""
+    notes: list[str] = field(default_factory=list)
+    """Gaps that the objects do not show, such as the differences between a twin and its source."""
+
+    def __getitem__(self, resource: str) -> list[Object]:
+        return self.objects.get(resource, [])
+
+    def of_kind(self, group: str, kind: str) -> list[Object]:
+        for resource, objects in self.objects.items():
+            if objects and objects[0]["kind"] == kind and resource.partition(".")[2] == group:
+                return objects
+        return []
+
+
+def remedy_for(reason: str) -> str:
+    """Returns the remedy for a resource of ``unread``. The reason for a rejected request starts with its status."""
+    if reason.startswith("403"):
+        return "grant the role that `k8sha rbac` prints, and copy the cluster again"
+    return CONNECTION_REMEDY
+
+
+def annotated(obj: Object, annotations: dict[str, str]) -> Object:
+    """Returns the object with additional annotations."""
+    metadata = obj.get("metadata") or {}
+    return {**obj, "metadata": {**metadata, "annotations": {**(metadata.get("annotations") or {}), **annotations}}}

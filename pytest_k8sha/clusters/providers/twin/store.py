@@ -1,0 +1,83 @@
+"""Writes objects directly to the etcd of a copy.
+
+As in a restore of etcd, they keep their uid, status and age, and bypass admission: a pod that runs in the source must
+also run in the copy, even if it would be rejected today. The API server decodes JSON as well as protobuf.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.names import is_path_segment as is_path_segment
+from pytest_k8sha.clusters.providers.twin.resources import GROUPS_WITHOUT_PREFIX
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.clusters.kube.etcd import Etcd
+    from pytest_k8sha.clusters.kube.resources import Object
+
+_PREFIXES = {
+    "nodes": "minions",
+    "services": "services/specs",
+    "endpoints": "services/endpoints",
+    "replicationcontrollers": "controllers",
+    "ingresses.networking.k8s.io": "ingress",
+}
+_GO_ESCAPES = {character: f"\\u{ord(character):04x}" for character in "<>&\u2028\u2029"}
+_MAX_OPERATIONS = 128
+_MAX_BYTES = 1_000_000
+"""With `_MAX_OPERATIONS`, within etcd's default limits for one transaction."""
+_TIMEOUT = 60.0
+
+
+class Store:
+    """``resource`` is a name such as ``pods`` or ``deployments.apps``.
+
+    The objects of a transaction share a resourceVersion, and a watch that resumes among them misses the rest. Start
+    watchers after a bulk write.
+    """
+
+    def __init__(self, etcd: Etcd) -> None:
+        self._etcd = etcd
+
+    def put(self, resource: str, objects: Iterable[Object]) -> None:
+        """Creates or replaces the objects, in the given order."""
+        self._send({"request_put": {"key": _key(resource, obj), "value": _value(obj)}} for obj in objects)
+
+    def delete(self, resource: str, objects: Iterable[Object]) -> None:
+        self._send({"request_delete_range": {"key": _key(resource, obj)}} for obj in objects)
+
+    def _send(self, operations: Iterable[dict[str, Any]]) -> None:
+        batch: list[dict[str, Any]] = []
+        size = 0
+        for operation in operations:
+            length = len(operation.get("request_put", {}).get("value", ""))
+            if batch and (len(batch) == _MAX_OPERATIONS or size + length > _MAX_BYTES):
+                self._etcd.ask(0, "/v3/kv/txn", {"success": batch}, timeout=_TIMEOUT)
+                batch, size = [], 0
+            batch.append(operation)
+            size += length
+        if batch:
+            self._etcd.ask(0, "/v3/kv/txn", {"success": batch}, timeout=_TIMEOUT)
+
+
+def _key(resource: str, obj: Object) -> str:
+    plural, _, group = resource.partition(".")
+    prefix = plural if group in GROUPS_WITHOUT_PREFIX else f"{group}/{plural}"
+    names = [*filter(None, [obj["metadata"].get("namespace")]), obj["metadata"]["name"]]
+    if not all(map(is_path_segment, (resource, *names))):
+        raise UsageError(f"an object of {resource} has an invalid name", value=names)
+    return base64.b64encode("/".join(("/registry", _PREFIXES.get(resource, prefix), *names)).encode()).decode()
+
+
+def _value(obj: Object) -> str:
+    """Encodes as Go does, because controllers compare the data of ControllerRevisions byte by byte."""
+    metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
+    text = json.dumps({**obj, "metadata": metadata}, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
+    for character, escape in _GO_ESCAPES.items():
+        text = text.replace(character, escape)
+    return base64.b64encode(text.encode(errors="replace")).decode()

@@ -1,0 +1,283 @@
+"""Creates, keeps and deletes fleets. Clusters are created concurrently, and fail independently."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from filelock import FileLock, Timeout
+
+from pytest_k8sha.clusters.fleet import FleetEntry
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Request
+from pytest_k8sha.core import commands, files
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, StartFailed, UsageError
+from pytest_k8sha.core.safety.journal import Journal, read
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.clusters.spec import ClusterOrder, FleetSpec
+    from pytest_k8sha.core.processes import ProcessId
+    from pytest_k8sha.core.settings import Settings
+
+LOCK_DEADLINE = 1800.0
+"""Seconds to wait while another process of the same run creates the fleet (it may have to build binaries)."""
+
+
+@dataclass(frozen=True)
+class Leftover:
+    """Something that a teardown could not remove."""
+
+    cluster: str
+    what: str
+    problem: str
+    remedy: str = "k8sha recover"
+
+
+class ClusterProvisioner:
+    """Creates and deletes clusters from their specs."""
+
+    def __init__(self, settings: Settings, registry: Registry, progress: Progress) -> None:
+        self.settings = settings
+        self.registry = registry
+        self.progress = progress
+
+    def provide(self, folder: RunFolder, spec: FleetSpec, *, reuse: bool = True) -> None:
+        """Creates the run's fleet unless another process of the run already has, and writes ``fleet.json``.
+
+        A cluster that cannot be created is recorded with its error, and the others continue. Raises the first error if
+        none can be created (``fleet.json`` is still written), and `UsageError` for an invalid spec before anything is
+        created. An interruption, such as the timeout of the first test that needs the fleet, is raised after the
+        clusters in progress are complete, because later tests use them.
+        """
+        options = {name: order.provider_options(self.registry) for name, order in spec.clusters.items()}
+        lock = FileLock(folder.path / "fleet.lock")
+        try:
+            with lock.acquire(timeout=LOCK_DEADLINE):
+                if folder.fleet_file.exists():
+                    return
+                failures = self._create_all(folder, spec, options, reuse=reuse)
+                if len(failures) == len(spec.clusters):
+                    raise failures[0]
+        except Timeout as error:
+            raise EnvironmentFailure(
+                f"another process of this run held {lock.lock_file} for {LOCK_DEADLINE:.0f} s", remedy="k8sha recover"
+            ) from error
+
+    def _create_all(
+        self, folder: RunFolder, spec: FleetSpec, options: dict[str, Any], *, reuse: bool
+    ) -> list[K8shaError]:
+        """Creates all clusters, and returns the errors of those that failed."""
+        entries: dict[str, FleetEntry] = {}
+        failures: list[K8shaError] = []
+
+        def one(name: str, order: ClusterOrder) -> FleetEntry:
+            entry = FleetEntry(
+                ceiling=order.ceiling,
+                apply=[str(p) for p in order.apply],
+                images=order.images,
+                build={image: str(folder) for image, folder in order.build.items()},
+                tenants=list(order.tenants),
+                restore=str(order.restore or ""),
+                metadata_service=order.metadata_service,
+            )
+            try:
+                if reuse and (kept := self._matching_kept(name, order, options[name])):
+                    self.progress(f"{name}: reusing the kept cluster")
+                    entry.place, entry.reused = kept.place, True
+                else:
+                    state = self._make(name, order, options[name], folder.place(name), folder.journal, folder.owner)
+                    entry.place = state.place
+            except UsageError:
+                raise
+            except K8shaError as error:
+                failures.append(error)
+                entry.problem = str(error)
+            return entry
+
+        with ThreadPoolExecutor(max_workers=max(1, len(spec.clusters))) as pool:
+            futures = {name: pool.submit(one, name, order) for name, order in spec.clusters.items()}
+            try:
+                wait(futures.values())
+            finally:
+                for name, future in futures.items():
+                    entries[name] = future.result()
+                content = {"clusters": {name: entry.as_dict() for name, entry in entries.items()}}
+                files.write(folder.fleet_file, json.dumps(content))
+        return failures
+
+    def _make(
+        self,
+        name: str,
+        order: ClusterOrder,
+        options: Any,
+        folder: Path,
+        journal: Journal,
+        owner: ProcessId | None,
+    ) -> ClusterState:
+        provider = self.registry.get(order.provider)
+        number = journal.intent("cluster", cluster=name, provider=order.provider, place=str(folder))
+        request = Request(
+            name=name,
+            argument=order.argument,
+            options=options,
+            place=folder,
+            journal=journal,
+            progress=lambda text: self.progress(f"{name}: {text}"),
+            owner=owner,
+        )
+        try:
+            state = provider.create(request)
+        except K8shaError as error:
+            if not _has_leftovers(error):
+                journal.gone([number])  # a provider cleans up before it raises
+            raise
+        state.save()
+        journal.made(number, made=state.made)
+        return state
+
+    def further(self, folder: RunFolder, name: str, order: ClusterOrder) -> ClusterState:
+        """Creates an additional cluster outside the fleet. It lasts until the run ends or its provider deletes it."""
+        options = order.provider_options(self.registry)
+        return self._make(name, order, options, folder.place(name), folder.journal, folder.owner)
+
+    def dismiss(self, folder: RunFolder) -> list[Leftover]:
+        """Deletes every cluster that the run created, and returns what could not be removed. Never raises
+        `K8shaError`."""
+        leftovers: list[Leftover] = []
+        for entry in read(folder.journal.path).open:
+            if entry.what == "cluster" and "made" not in entry.data:  # it failed to start and left resources behind
+                try:
+                    self._delete(ClusterState.announced(entry.data))
+                except (K8shaError, OSError) as error:
+                    leftovers.append(Leftover(entry.data["cluster"], "cluster", str(error)))
+        if not folder.fleet_file.exists():
+            return leftovers
+
+        def one(name: str, entry: FleetEntry) -> None:
+            if entry.problem or entry.reused:
+                return
+            try:
+                self._delete(ClusterState.load(Path(entry.place)))
+            except (K8shaError, OSError) as error:
+                leftovers.append(Leftover(name, "cluster", str(error)))
+
+        data = json.loads(folder.fleet_file.read_text())["clusters"]
+        with ThreadPoolExecutor(max_workers=max(1, len(data))) as pool:
+            for future in [pool.submit(one, name, FleetEntry(**entry)) for name, entry in data.items()]:
+                future.result()
+        return leftovers
+
+    def keep(self, spec: FleetSpec) -> dict[str, ClusterState]:
+        """`k8sha up`: creates clusters that outlive this process. A kept cluster with the same options is left
+        unchanged.
+
+        Raises `UsageError` if a kept cluster of that name has another provider or other options.
+        """
+        options = {name: order.provider_options(self.registry) for name, order in spec.clusters.items()}
+
+        def provision(name: str, order: ClusterOrder) -> ClusterState:
+            folder = self.settings.fleets / name
+            folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with FileLock(self.settings.fleets / f"{name}.lock", timeout=LOCK_DEADLINE):
+                kept = self._matching_kept(name, order, options[name])
+                if kept:
+                    return kept
+                if folder.exists():
+                    if (folder / STATE_FILE).exists() and self._alive(folder):
+                        raise UsageError(
+                            "a kept cluster with this name has different options",
+                            value=name,
+                            remedy=commands.command("k8sha down {}", name),
+                        )
+                    self.drop(name)
+                folder.mkdir(mode=0o700)
+                journal = Journal(folder / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
+                try:
+                    return self._make(name, order, options[name], folder, journal, None)
+                except K8shaError as error:
+                    if not _has_leftovers(error):
+                        shutil.rmtree(folder, ignore_errors=True)
+                    raise
+                finally:
+                    journal.close(clean=False)
+
+        with ThreadPoolExecutor(max_workers=max(1, len(spec.clusters))) as pool:
+            futures = {name: pool.submit(provision, name, order) for name, order in spec.clusters.items()}
+            return {name: future.result() for name, future in futures.items()}
+
+    def kept(self) -> dict[str, ClusterState]:
+        """Returns the kept clusters by name, including those that are no longer running."""
+        folders = sorted(p.parent for p in self.settings.fleets.glob(f"*/{STATE_FILE}"))
+        return {folder.name: ClusterState.load(folder) for folder in folders}
+
+    def places(self) -> dict[str, Path]:
+        """Returns the folders of kept clusters by name, including those whose creation was killed."""
+        return {path.name: path for path in sorted(self.settings.fleets.glob("*")) if path.is_dir()}
+
+    def alive(self, state: ClusterState) -> bool:
+        """Returns whether the cluster is running. Raises `K8shaError` if that cannot be determined."""
+        return self.registry.get(state.provider).alive(state)
+
+    def drop(self, name: str) -> None:
+        """`k8sha down`: deletes a kept cluster and its folder. Raises `UsageError` if no kept cluster has this name."""
+        folder = self.settings.fleets / name
+        if not folder.exists():
+            raise UsageError("no kept cluster has this name", value=name, allowed=self.kept())
+        self._delete(ClusterState.load(folder) if (folder / STATE_FILE).exists() else unfinished_cluster(folder))
+        shutil.rmtree(folder, ignore_errors=True)
+
+    def _delete(self, state: ClusterState) -> None:
+        self.registry.get(state.provider).delete(state)
+
+    def _alive(self, folder: Path) -> bool:
+        return self.alive(ClusterState.load(folder))
+
+    def unlike(self, spec: FleetSpec) -> list[str]:
+        """Returns the names in the spec for which a running kept cluster has other options."""
+        return [
+            name
+            for name, order in spec.clusters.items()
+            if order.provider != "context"
+            and (self.settings.fleets / name / STATE_FILE).exists()
+            and self._alive(self.settings.fleets / name)
+            and not self._matching_kept(name, order, order.provider_options(self.registry))
+        ]
+
+    def _matching_kept(self, name: str, order: ClusterOrder, options: Any) -> ClusterState | None:
+        """Returns the kept cluster of this name if it is running and was created from the same spec."""
+        folder = self.settings.fleets / name
+        if not (folder / STATE_FILE).exists():
+            return None
+        state = ClusterState.load(folder)
+        matches = state.provider == order.provider and _same_options(state.options, options)
+        if matches and (has_source := getattr(self.registry.get(order.provider), "has_source", None)):
+            matches = has_source(state, order.argument, options)
+        return state if matches and self.alive(state) else None
+
+
+def unfinished_cluster(folder: Path) -> ClusterState:
+    """Returns the state of a kept cluster whose `k8sha up` was killed. The journal in its folder names the provider."""
+    intents = [entry for entry in read(folder / "journal.jsonl").open if entry.what == "cluster"]
+    provider = str(intents[0].data["provider"]) if intents else "local"
+    return ClusterState(folder.name, provider, str(folder), "", made=True)
+
+
+def _same_options(stored: Mapping[str, Any], options: Any) -> bool:
+    """Returns whether the options match. An option that was added after the cluster was created is missing from
+    ``stored``, and counts as having its default."""
+    requested = options.model_dump(mode="json")
+    changed = options.model_dump(mode="json", exclude_defaults=True)
+    return stored == {name: value for name, value in requested.items() if name in stored or name in changed}
+
+
+def _has_leftovers(error: K8shaError) -> bool:
+    """Returns whether a cluster that failed to start left something behind. If so, its journal entry must stay."""
+    return isinstance(error, StartFailed) and error.left

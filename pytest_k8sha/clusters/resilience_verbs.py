@@ -1,0 +1,193 @@
+"""The cluster methods that test whether a service survives: traffic, faults and checks.
+
+Probes, experiments and suites depend on `Cluster`, so the plugin injects them as a `RunningTest`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Protocol, Self
+
+from pytest_k8sha.clusters.verbs.verbs import START, Verbs
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections import Counter
+    from collections.abc import Callable, Collection, Mapping
+    from contextlib import AbstractContextManager
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.verbs import Reference
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+DATABASE_CHECKS = tuple(f"AVL-DBS-{number:03}" for number in (1, 6, 7, 5, 2, 3, 8, 9, 10, 11))
+"""The checks of `ResilienceVerbs.check_databases`. Those without a fault come first."""
+
+_NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
+"""A database may have no read-only member, and no Service for only writes or only reads."""
+
+
+class Users(Protocol):
+    """The results of the requests of `traffic`. Times are upper bounds in seconds, and infinite if requests failed
+    until a fault was undone."""
+
+    @property
+    def sent(self) -> int:
+        """The number of requests."""
+
+    @property
+    def failed(self) -> int:
+        """The number of requests that timed out, had no 2xx status, or lacked the expected text."""
+
+    @property
+    def downtime(self) -> float:
+        """The total time without a successful request."""
+
+    @property
+    def recovery(self) -> float:
+        """The time from a fault until requests succeeded consistently; infinite if they never did."""
+
+    @property
+    def answered_by(self) -> Counter[str]:
+        """With a standby: the number of successful requests by cluster name."""
+
+    def latency(self, share: float = 0.99) -> float:
+        """Returns the latency at this quantile, such as 0.99 for p99."""
+
+
+@dataclass(frozen=True)
+class TrafficSpec:
+    """The arguments of `ResilienceVerbs.traffic`."""
+
+    target: Any
+    path: str
+    namespace: str
+    port: int | str
+    host: str
+    ca: str | Path | None
+    headers: Mapping[str, str]
+    expect: str
+    rate: float
+    timeout: float
+    standby: Any
+    tunnel: bool
+
+
+class FaultInjector(Protocol):
+    """`pytest_k8sha.faults.service_tests.faults.WorkloadFaults`."""
+
+    def kill(self, workload: Object, container: str) -> str: ...
+    def drain(self, workload: Object, timeout: float) -> str: ...
+    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str: ...
+    def lose_cluster(self, seconds: float) -> None: ...
+    def flood(self, workload: Object, resources: Object, seconds: float) -> float: ...
+
+
+class RunningTest(Protocol):
+    """`pytest_k8sha.plugin.running_test.ClusterInTest`."""
+
+    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]: ...
+    def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
+    def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None: ...
+
+
+class ResilienceVerbs(Verbs):
+    """Checks, traffic and faults first wait for the workloads that the test has applied. A fault needs its own workload
+    to be ready, and returns after it is undone and the workload is ready again. It needs the impact ceiling
+    *disrupt*, and raises `Inconclusive` if its effect was not measured."""
+
+    running_test: RunningTest | None = None
+    await_applied: Callable[[], str] = staticmethod(lambda: "")
+    """Waits for the workloads that the running test has applied, and describes those that did not become ready."""
+
+    def _test(self) -> RunningTest:
+        if self.running_test is None:
+            raise UsageError("no test is running", remedy="take the cluster from the fixture `cluster` or `fleet`")
+        return self.running_test
+
+    def traffic(
+        self,
+        target: object,
+        path: str = "",
+        namespace: str = "",
+        *,
+        port: int | str = 0,
+        host: str = "",
+        ca: str | Path | None = None,
+        headers: Mapping[str, str] | None = None,
+        expect: str = "",
+        rate: float = 20.0,
+        timeout: float = 2.0,
+        standby: Self | None = None,
+        tunnel: bool = False,
+    ) -> AbstractContextManager[Users]:
+        """``with cluster.traffic("service/shop") as users:`` - sends ``rate`` requests per second to a Service, a URL
+        or a `pytest_k8sha.Target`, from before the block until the pods that it replaced have terminated.
+
+        With ``standby``, a request that this cluster does not answer goes to the same Service there. Raises
+        `Inconclusive` if requests fail before the block, or were not sent continuously.
+        """
+        spec = TrafficSpec(
+            target, path, namespace, port, host, ca, headers or {}, expect, rate, timeout, standby, tunnel
+        )
+        return self._test().traffic(spec)
+
+    def kill(self, reference: Reference, namespace: str = "", *, container: str = "") -> str:
+        """Sends SIGKILL to a container of one pod, by default the first; if the provider cannot, deletes the pod
+        without a grace period. Returns the pod's name."""
+        with self._test().faults("kill") as faults:
+            return faults.kill(self._ready(reference, namespace), container)
+
+    def drain(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> str:
+        """Drains the worker with most of the workload's pods, and returns its name."""
+        with self._test().faults("drain") as faults:
+            return faults.drain(self._ready(reference, namespace), timeout)
+
+    def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Stops the worker with most of the workload's pods until ``seconds`` after the cluster has noticed it, and
+        returns its name."""
+        with self._test().faults("lose_node") as faults:
+            return faults.lose_nodes(self._ready(reference, namespace), "node", seconds)
+
+    def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Like `lose_node`, but for all nodes of a zone."""
+        with self._test().faults("lose_zone") as faults:
+            return faults.lose_nodes(self._ready(reference, namespace), "zone", seconds)
+
+    def lose_cluster(self, *, seconds: float = 5.0) -> None:
+        """Freezes every process of a kind cluster for ``seconds``."""
+        with self._test().faults("lose_cluster") as faults:
+            self.await_applied()
+            faults.lose_cluster(seconds)
+
+    def flood(
+        self, reference: Reference, namespace: str = "", *, cpu: str = "250m", limit: str = "", seconds: float = 10.0
+    ) -> float:
+        """On each node of the workload, a pod in another namespace requests ``cpu`` and uses all the CPU that it gets,
+        up to ``limit``. Returns the lowest CPU usage among these pods."""
+        self.require_real_pods("flood")
+        resources = {"requests": {"cpu": cpu}, "limits": {"cpu": limit} if limit else {}}
+        with self._test().faults("flood") as faults:
+            return faults.flood(self._ready(reference, namespace), resources, seconds)
+
+    def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
+        """``cluster.check("AVL-PDB-001")`` - runs checks of the suites. Workload checks evaluate the namespaces of this
+        test. Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*."""
+        self._test().check((check_id, *further_ids), namespace)
+
+    def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
+        """``cluster.check_databases("shop")`` - runs every database trial on the databases of a namespace, by default
+        those of this test. ``without`` names the checks to leave out. Raises the errors of `check`."""
+        if unknown := sorted(set(without) - set(DATABASE_CHECKS)):
+            raise UsageError("`without` names no database check", value=", ".join(unknown), allowed=DATABASE_CHECKS)
+        ids = tuple(check_id for check_id in DATABASE_CHECKS if check_id not in without)
+        if not ids:
+            raise UsageError("`without` leaves no check to run", value=", ".join(without))
+        self._test().check(ids, namespace, _NOT_FOR_EVERY_DATABASE)
+
+    def _ready(self, reference: Reference, namespace: str) -> Object:
+        workload = self.wait(self.get(reference, namespace))  # a misspelt name is reported at once
+        self.await_applied()
+        return workload

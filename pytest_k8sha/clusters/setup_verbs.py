@@ -1,0 +1,96 @@
+"""The methods that prepare a cluster for tests: shared installations, certificates, routes to other clusters."""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
+
+from filelock import FileLock, Timeout
+
+from pytest_k8sha.clusters.providers.base import SupportsConnect
+from pytest_k8sha.clusters.verbs.verbs import Verbs
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, Inconclusive, UsageError
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.providers.base import ClusterState, Provider
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+T = TypeVar("T")
+
+DEADLINE = 1800.0
+"""Seconds to wait for the set-up that another worker runs."""
+
+
+class SetupVerbs(Verbs):
+    state: ClusterState
+    provider: Provider
+
+    if TYPE_CHECKING:
+
+        @property
+        def private(self) -> Path: ...
+
+        def create_namespace(self, prefix: str = ...) -> str: ...
+
+    def once(self, name: str, setup: Callable[[], T]) -> T:
+        """Calls ``setup`` once per run on this cluster, and passes its result to all xdist workers as JSON. Inside it,
+        the default namespace lasts until the run ends.
+
+        If ``setup`` failed, later calls raise `Inconclusive`.
+        """
+        path = self.private / f"once-{self.name}-{sha256(name.encode()).hexdigest()[:16]}.json"
+        try:
+            with FileLock(path.with_suffix(".lock"), timeout=DEADLINE):
+                if not path.exists():
+                    files.write(path, "{}")
+                    files.write(path, self._set_up(name, setup))
+                stored = json.loads(path.read_text())
+        except Timeout:
+            raise EnvironmentFailure(f"another worker has been setting up {name} for {DEADLINE:.0f} s") from None
+        if not stored:
+            raise Inconclusive(f"the set-up of {name} failed earlier in this run", remedy="see the first error")
+        result: T = stored["result"]
+        return result
+
+    def _set_up(self, name: str, setup: Callable[[], Any]) -> str:
+        outer, self.test_namespace = self.test_namespace, cache(lambda: self.create_namespace("k8sha-shared"))
+        try:
+            result = setup()
+        finally:
+            self.test_namespace = outer
+        try:
+            return json.dumps({"result": result})
+        except TypeError as error:
+            raise UsageError(f"the result of {name} cannot be sent to other workers: {error}") from None
+
+    def certificate(self, secret: str, host: str, *further_hosts: str, namespace: str = "") -> Path:
+        """Applies a TLS Secret for these host names, and returns the file of the run's own CA, which signed it."""
+        from pytest_k8sha.clusters.providers.local import certs
+
+        with FileLock(self.private / "test-ca.lock", timeout=DEADLINE):
+            if not (self.private / "test-ca.crt").exists():
+                certs.write(self.private, "test-ca", certs.Authority.create("pytest-k8sha").pair)
+        pair = certs.Authority.load(self.private, "test-ca").issue(host[:64], hosts=(host, *further_hosts))
+        body = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret}, "type": "kubernetes.io/tls"}
+        body["stringData"] = {"tls.crt": pair.cert, "tls.key": pair.key}
+        self.client.resource("v1", "Secret").apply(body, namespace or self.namespace)
+        return self.private / "test-ca.crt"
+
+    def connect(self, other: Self) -> None:
+        """Lets the pods of two kind clusters reach each other by their addresses, until a node restarts."""
+        supported = isinstance(self.provider, SupportsConnect)
+        for cluster in (self, other):
+            if not supported or cluster.state.provider != self.state.provider or not cluster.state.made:
+                raise UsageError("only kind clusters that k8sha created can be connected", value=cluster.name)
+            if cluster.ceiling < Impact.EXERCISE:
+                raise ImpactRefused(f"`connect` has the impact exercise, above the ceiling of {cluster.name}")
+        first, second = (cluster.client.resource("v1", "Node").list() for cluster in (self, other))
+        cast("SupportsConnect", self.provider).connect(self.state, first, second)

@@ -1,0 +1,375 @@
+"""Cluster specs, from ``--k8sha-cluster NAME=PROVIDER[:ARGUMENT][,key=value…]`` or from a fleet file."""
+
+from __future__ import annotations
+
+import re
+from difflib import get_close_matches
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Protocol
+
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    ConfigDict,
+    Field,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
+
+from pytest_k8sha.clusters.expectations import Destination as Destination  # programs import them from here
+from pytest_k8sha.clusters.expectations import Expectations as Expectations
+from pytest_k8sha.clusters.expectations import Visitor as Visitor
+from pytest_k8sha.clusters.expectations import address
+from pytest_k8sha.core.errors import FileProblem, UsageError
+from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact
+from pytest_k8sha.core.yaml_io.documents import Document, parse_file, single_mapping
+from pytest_k8sha.core.yaml_io.models import validate
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.core.yaml_io.models import Model
+
+NAME = re.compile(r"[a-z]([a-z0-9-]{0,30}[a-z0-9])?")
+NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+"""A DNS label of RFC 1123."""
+
+
+def _address_or_nowhere(value: str) -> str:
+    return value if value == NOWHERE else address(value)
+
+
+class Keyed(Protocol):
+    """The part of a tenancy model that this module needs: the keys that it reads (`rules.tenancy.models`)."""
+
+    options: type[BaseModel]
+
+
+class Models(Protocol):
+    """The tenancy models by name."""
+
+    def get(self, name: str) -> Keyed:
+        """Raises `UsageError` with the known names."""
+
+    def shorthand(self, text: str) -> list[dict[str, Any]]:
+        """Returns the tenants for ``MODEL[:ARGUMENT]``. Raises `UsageError`."""
+
+
+class NoKeys(BaseModel):
+    """The options of a tenancy model that has none of its own."""
+
+    model_config = ConfigDict(extra="forbid")
+
+
+class PersonaOrder(BaseModel):
+    """A persona of a tenant: a user with groups, a service account, or the identity of a kubeconfig's context."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    user: str = Field(default="", description="the user name, as the cluster's authenticator knows it")
+    groups: list[str] = Field(default_factory=list, description="the user's groups; RBAC applies to them")
+    serviceAccount: str = Field(default="", description="a service account of the tenant's first namespace")  # noqa: N815 - the file's spelling
+    kubeconfig: Path | None = Field(default=None, description="a kubeconfig whose credentials are this persona's own")
+    context: str = Field(default="", description="the context of that kubeconfig (default: its current one)")
+
+    @model_validator(mode="after")
+    def _one_identity(self) -> PersonaOrder:
+        identities = [key for key in ("user", "serviceAccount", "kubeconfig") if getattr(self, key)]
+        if len(identities) != 1:
+            problem = f"{' and '.join(identities)} are given" if identities else "this persona has no identity"
+            raise ValueError(f"{problem}; one of user (with groups), serviceAccount or kubeconfig is expected")
+        if self.groups and not self.user:
+            raise ValueError("groups belong to a user; a service account and a kubeconfig have their own")
+        if self.context and not self.kubeconfig:
+            raise ValueError("context requires kubeconfig")
+        return self
+
+
+class TenantOrder(BaseModel):
+    """A tenant of one model: created from a template folder, or an existing one. Keys that are not listed here belong
+    to the model."""
+
+    model_config = ConfigDict(extra="allow")
+
+    model: str = Field("namespace", description="namespace, tenant-crd, existing, or a model that a plugin adds")
+    name: str = Field("", description="the tenant's name; `${tenant}` in a template (default: a new one)")
+    template: Path | None = Field(
+        None, description="a folder with `tenant.yaml` and manifests; omit it for an existing tenant"
+    )
+    overlays: list[Path] = Field(default_factory=list, description="additional manifests, applied after the template")
+    namespaces: list[str] = Field(default_factory=list, description="the tenant's namespaces (default: its name)")
+    personas: dict[str, PersonaOrder] = Field(
+        default_factory=dict, description="role → identity; needed without a template"
+    )
+    expects: Expectations | None = Field(None, description="the constraints on the tenant's pods")
+    promises: list[str] = Field(
+        default_factory=list, description="what isolation is promised (default: all that the model promises)"
+    )
+    allowProbes: bool = Field(  # noqa: N815
+        default=False,
+        description="the owner allows a probe pod in each namespace, and connections to the tenant's pods",
+    )
+
+    @field_validator("name")
+    @classmethod
+    def _label(cls, value: str) -> str:
+        if value and not NAME.fullmatch(value):
+            raise ValueError("a lower-case DNS label of at most 32 characters is expected")
+        return value
+
+    @field_validator("namespaces")
+    @classmethod
+    def _labels(cls, value: list[str]) -> list[str]:
+        invalid = [name for name in value if not NAMESPACE.fullmatch(name)]
+        if invalid:
+            raise ValueError(f"{', '.join(map(repr, invalid))}: a lower-case DNS label is expected")
+        return value
+
+    @property
+    def keys(self) -> dict[str, Any]:
+        """The model's own keys, not yet validated."""
+        return dict(self.model_extra or {})
+
+
+class ClusterOrder(BaseModel):
+    """One cluster of a fleet. Keys that are not listed here belong to the provider."""
+
+    model_config = ConfigDict(extra="allow")
+
+    provider: str = Field("local", description="local, context, twin, or a provider that a plugin adds")
+    argument: str | None = Field(None, description="the provider's argument, such as the context's name")
+    ceiling: str | None = Field(None, description="observe, rehearse, exercise or disrupt")
+    apply: list[Path] = Field(
+        default_factory=list,
+        description="manifests (files or folders) applied at the start, in `default` where they name no namespace; "
+        "`${image}` there is the cluster's probe image, any other `${…}` stays as it is",
+    )
+    images: list[str] = Field(
+        default_factory=list, description="images of this machine's container engine that are copied to the nodes first"
+    )
+    build: dict[str, Path] = Field(
+        default_factory=dict, description="images that are built first, each from the folder of its Dockerfile"
+    )
+    tenants: list[TenantOrder] = Field(default_factory=list, description="the tenants that the tenancy suite checks")
+    restore: Path | None = Field(None, description="the restore plan that the restore suite uses")
+    metadata_service: Annotated[str, AfterValidator(_address_or_nowhere)] | None = Field(
+        None,
+        description="the IP address of the cloud's metadata service: network checks connect to it from tenants' pods; "
+        f"`{NOWHERE}`: they do not (default: {METADATA_SERVICE}, and `{NOWHERE}` for a cluster created for a run)",
+    )
+
+    @field_validator("ceiling")
+    @classmethod
+    def _known(cls, value: str | None) -> str | None:
+        if value is not None and value.upper() not in Impact.__members__:
+            raise ValueError(f"{value!r} is not one of {', '.join(str(i) for i in Impact)}")
+        return value
+
+    @property
+    def keys(self) -> dict[str, Any]:
+        """The provider's own keys, not yet validated."""
+        return dict(self.model_extra or {})
+
+    def provider_options(self, registry: Registry) -> BaseModel:
+        """Validates the provider's keys and returns its options model. Raises `UsageError` and pydantic's
+        ``ValidationError``."""
+        provider = registry.get(self.provider)
+        if self.argument and not getattr(provider, "takes_argument", True):
+            raise UsageError(
+                f"the provider {self.provider} takes no argument",
+                value=self.argument,
+                remedy=f"omit it: NAME={self.provider}",
+            )
+        if (self.images or self.build) and not hasattr(provider, "images"):
+            raise UsageError(
+                f"the provider {self.provider} cannot copy images to its nodes",
+                value=", ".join([*self.build, *self.images]),
+                remedy="use the provider kind, or push them to a registry that the nodes reach",
+            )
+        options = provider.options.model_validate(self.keys)
+        if check_source := getattr(provider, "check_source", None):
+            check_source(self.argument, options)
+        return options
+
+
+class FleetSpec(BaseModel):
+    """A fleet file: ``clusters`` by name."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    clusters: dict[str, ClusterOrder] = Field(min_length=1, description="the clusters by name")
+    failover: Path | None = Field(default=None, description="the failover plan that the failover suite uses")
+
+
+def from_options(options: Iterable[str], registry: Registry, models: Models | None = None) -> FleetSpec:
+    """Parses ``NAME=PROVIDER[:ARGUMENT][,key=value…]``. Raises `UsageError` for the first invalid option."""
+    clusters: dict[str, ClusterOrder] = {}
+    for text in options:
+        name, equals, rest = text.partition("=")
+        if not equals or not rest:
+            raise UsageError(
+                "a cluster is given as NAME=PROVIDER[:ARGUMENT][,key=value…]",
+                value=text,
+                remedy="e.g. east=local,nodes=3",
+            )
+        _check_name(name)
+        if name in clusters:
+            raise UsageError("two clusters have the same name", value=name, remedy="give each cluster a unique name")
+        first, *pairs = rest.split(",")
+        provider, _, argument = first.partition(":")
+        data: dict[str, Any] = {"provider": provider, "argument": argument or None}
+        for pair in pairs:
+            key, sign, value = pair.partition("=")
+            if not sign or not key:
+                raise UsageError(f"cluster {name}: a key and a value are expected", value=pair, remedy="e.g. members=3")
+            if key in data:
+                reserved = {"provider", "argument"} & {key}
+                problem = "is not a valid key here" if reserved else "is given twice"
+                raise UsageError(f"cluster {name}: {key} {problem}", value=pair)
+            data[key] = value.split("+") if key in {"apply", "images"} else value
+            if key == "build":
+                data[key] = _builds(name, value)
+            if key == "tenants" and models:
+                data[key] = models.shorthand(value)
+        try:
+            order = ClusterOrder.model_validate(data)
+            order.provider_options(registry)
+        except ValidationError as error:
+            allowed = {*ClusterOrder.model_fields, *registry.get(provider).options.model_fields} - {
+                "provider",
+                "argument",
+            }
+            raise UsageError(
+                f"cluster {name}: "
+                + "; ".join(f"{'.'.join(map(str, e['loc']))}: {_message(e, allowed)}" for e in error.errors())
+            ) from error
+        clusters[name] = order
+    return FleetSpec(clusters=clusters)
+
+
+def from_file(path: Path, registry: Registry, models: Models | None = None) -> FleetSpec:
+    """Reads a fleet file; paths in it are relative to its folder. Raises `FileProblems` with all validation errors.
+
+    Without ``models``, no tenant may have model-specific keys.
+    """
+    problems: list[FileProblem] = []
+    expected = "a mapping with the key `clusters` is expected"
+    document = single_mapping(parse_file(path, problems)[:1], path, problems, expected)
+    return from_document(path, document.data, document.lines, registry, models, problems)
+
+
+def from_document(
+    path: Path,
+    data: dict[str, Any],
+    lines: Mapping[int, Mapping[Any, int]],
+    registry: Registry,
+    models: Models | None = None,
+    parse_problems: Iterable[FileProblem] = (),
+) -> FleetSpec:
+    """Like `from_file`, but for an already parsed document of the file at ``path``."""
+    document = Document(path, data, lines, list(parse_problems))
+    spec = _validate(document, (), FleetSpec, data)
+    model_options: dict[tuple[str, int], BaseModel] = {}
+    clusters = data.get("clusters")
+    for name, raw in clusters.items() if isinstance(clusters, dict) else ():
+        if not NAME.fullmatch(str(name)):
+            document.report(("clusters", name), "is not a lower-case DNS label")
+        if not isinstance(raw, dict):
+            continue
+        try:
+            options = registry.get(str(raw.get("provider", "local"))).options
+        except UsageError as error:
+            document.report(("clusters", name, "provider"), str(error))
+            continue
+        _validate(document, ("clusters", name), options, raw, ClusterOrder.model_fields)
+        tenants = raw.get("tenants")
+        for i, tenant in enumerate(tenants if isinstance(tenants, list) else ()):
+            tenant_path = ("clusters", name, "tenants", i)
+            if not isinstance(tenant, dict):
+                continue
+            try:
+                model = models.get(str(tenant.get("model", "namespace"))).options if models else NoKeys
+            except UsageError as error:
+                document.report((*tenant_path, "model"), str(error))
+                continue
+            if (keys := _validate(document, tenant_path, model, tenant, TenantOrder.model_fields)) is not None:
+                model_options[str(name), i] = keys
+    if spec is not None:
+        spec = FleetSpec.model_validate(data)  # again, with the original spelling restored
+        _resolve_paths(spec, model_options, document)
+    return document.result(spec)
+
+
+def _validate(
+    document: Document, field: tuple[Any, ...], model: type[Model], raw: dict[str, Any], common: Collection[str] = ()
+) -> Model | None:
+    """Validates the mapping at ``field`` without its ``common`` keys. Reports any errors, and then returns None."""
+    instance, errors = validate(
+        lambda: model.model_validate({key: value for key, value in raw.items() if key not in common}),
+        document.lines,
+        describe=partial(_message, allowed={*common, *model.model_fields}),
+    )
+    document.report_all(errors, field)
+    return instance
+
+
+def _resolve_paths(spec: FleetSpec, model_options: Mapping[tuple[str, int], BaseModel], document: Document) -> None:
+    """Makes the file's relative paths absolute, in place, and reports each that does not exist. ``model_options`` are
+    the keys of a tenant's model, by the cluster's name and the tenant's index."""
+
+    def absolute(relative: Path, *field: Any) -> Path:
+        resolved = relative if relative.is_absolute() else Path(document.path).parent / relative
+        if not resolved.exists():
+            document.report(field, f"{resolved} does not exist")
+        return resolved
+
+    if spec.failover:
+        spec.failover = absolute(spec.failover, "failover")
+    for name, order in spec.clusters.items():
+        order.apply = [absolute(p, "clusters", name, "apply", i) for i, p in enumerate(order.apply)]
+        order.build = {i: absolute(folder, "clusters", name, "build", i) for i, folder in order.build.items()}
+        if order.provider == "twin" and order.model_extra and isinstance(order.keys.get("snapshot"), str):
+            order.model_extra["snapshot"] = str(absolute(Path(order.keys["snapshot"]), "clusters", name, "snapshot"))
+        if order.restore:
+            order.restore = absolute(order.restore, "clusters", name, "restore")
+        for i, tenant in enumerate(order.tenants):
+            tenant_path = ("clusters", name, "tenants", i)
+            if tenant.template:
+                tenant.template = absolute(tenant.template, *tenant_path, "template")
+            tenant.overlays = [absolute(p, *tenant_path, "overlays", j) for j, p in enumerate(tenant.overlays)]
+            for role, persona in tenant.personas.items():
+                if persona.kubeconfig:
+                    persona.kubeconfig = absolute(persona.kubeconfig, *tenant_path, "personas", role, "kubeconfig")
+            for key, value in model_options.get((name, i), ()):
+                if isinstance(value, Path):
+                    setattr(tenant, key, absolute(value, *tenant_path, key))
+
+
+def _builds(name: str, text: str) -> dict[str, str]:
+    """Parses ``IMAGE=FOLDER`` pairs that are separated by ``+``."""
+    pairs = [item.partition("=") for item in text.split("+")]
+    incomplete = ["".join(pair) for pair in pairs if not all(pair)]
+    if incomplete:
+        remedy = "e.g. build=shop:dev=."
+        raise UsageError(f"cluster {name}: build takes IMAGE=FOLDER", value=incomplete[0], remedy=remedy)
+    return {image: folder for image, _, folder in pairs}
+
+
+def _check_name(name: str) -> None:
+    if not NAME.fullmatch(name):
+        raise UsageError("a cluster's name must be a lower-case DNS label of at most 32 characters", value=name)
+
+
+def _message(detail: Any, allowed: Iterable[str]) -> str:
+    """Returns pydantic's message, with the closest valid key for an unknown one."""
+    message = str(detail["msg"])
+    if detail["type"] == "extra_forbidden":
+        unknown, names = str(detail["loc"][-1]), sorted(allowed)
+        suggestions = get_close_matches(unknown, names, n=1)
+        hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
+        return f"unknown key {unknown!r}; {hint}allowed: {', '.join(names)}"
+    value = detail.get("input")
+    return f"{message} (given: {value!r})" if isinstance(value, (str, int, float, bool)) else message

@@ -1,0 +1,155 @@
+"""Deletes what a run created on a cluster that outlives it."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import volume_cleanup
+from pytest_k8sha.core.errors import ApiError, K8shaError, WaitTimeout
+from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.safety.guard import Target, escape
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+GONE_DEADLINE = 120.0
+"""Seconds to wait for deleted objects to disappear. Namespaces are slow (see `pytest_k8sha.clusters.cluster`)."""
+
+BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("background_deletions")
+"""The API group and name of each resource whose foreground deletion never completes."""
+
+_NAMESPACES = "/api/v1/namespaces"
+
+
+def _is_kubernetes_own(group: str) -> bool:
+    """Returns whether an API group is built into Kubernetes. Other groups have their own domain."""
+    return "." not in group or group.endswith(".k8s.io")
+
+
+class Sweep:
+    """Deletes every object of one run from one cluster: first those outside the run's namespaces, then the namespaces.
+    Deleted objects are appended to ``removed``, and failures to ``remains``.
+
+    With ``ending`` it does not wait for namespaces (at least 5 s) that held only built-in kinds, because no third-party
+    controller can block those. Their names are appended to that list.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        removed: list[str],
+        remains: list[str],
+        *,
+        dry_run: bool,
+        ending: list[str] | None = None,
+    ) -> None:
+        self._ending = ending
+        self._cluster = cluster
+        self._removed = removed
+        self._remains = remains
+        self._dry_run = dry_run
+        self._query = {"labelSelector": f"{LABEL_RUN}={cluster.run.id}"}
+
+    def run(self, paths: Iterable[str]) -> None:
+        """Deletes all objects with the run's label in the collections that contain the object ``paths``."""
+        collections = dict.fromkeys(path.rsplit("/", 1)[0] for path in paths)
+        only_built_in = all(_is_kubernetes_own(Target.of(path).group) for path in collections)
+        namespaces = set()
+        if _NAMESPACES in collections:
+            namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
+        emptied: list[str] = []
+        for path in sorted(collections, key=lambda path: path == _NAMESPACES):
+            if Target.of(path).namespace in namespaces:
+                continue  # deleted with its namespace
+            try:
+                deleted = self._collection(path)
+            except K8shaError as error:
+                self._remains.append(f"{path} on {self._cluster.name}: {error}")
+                continue
+            if deleted:
+                emptied.append(path)
+        for path in emptied:
+            if path == _NAMESPACES and only_built_in and self._ending is not None:
+                self._ending += sorted(namespaces)
+                continue
+            try:
+                eventually(
+                    partial(self._is_empty, path),
+                    what=f"{path} has no objects of the run left",
+                    timeout=GONE_DEADLINE,
+                )
+            except K8shaError as error:
+                self._remains.append(f"{path} on {self._cluster.name}: {error}{self._why(path)}")
+
+    def _is_empty(self, path: str) -> bool:
+        return not self._items(path)
+
+    def _items(self, path: str) -> list[dict[str, Any]]:
+        try:
+            return list(self._cluster.client.request("GET", path, query=self._query).get("items") or [])
+        except ApiError as error:
+            if error.status == 404:  # the kind itself is gone, with its CustomResourceDefinition
+                return []
+            raise
+
+    def _collection(self, path: str) -> bool:
+        """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
+        target = Target.of(path)
+        items = self._items(path)
+        policy = "Background" if (target.group, target.resource) in list(BACKGROUND_DELETIONS) else "Foreground"
+        denied: dict[str, ApiError] = {}
+        for item in items:
+            meta = item["metadata"]
+            name, namespace = str(meta["name"]), str(meta.get("namespace", ""))
+            self._removed.append(
+                f"{target.resource} {f'{namespace}/' if namespace else ''}{name} on {self._cluster.name}"
+            )
+            if self._dry_run or meta.get("deletionTimestamp"):
+                continue
+            # The label proves that the run owns the object, and the UID that it was not replaced since.
+            self._cluster.guard.own.add((target.group, target.resource, f"{namespace}/{name}" if namespace else name))
+            options = {
+                "apiVersion": "v1",
+                "kind": "DeleteOptions",
+                "preconditions": {"uid": meta["uid"]},
+                "propagationPolicy": policy,
+            }
+            client = self._cluster.client
+            try:
+                if path == _NAMESPACES:
+                    volume_cleanup.release_all(client, name)
+                volume_cleanup.release(client, target.group, target.resource, item)
+                client.request("DELETE", f"{path}/{escape(name)}", body=options)
+            except ApiError as error:
+                if error.status == 403 and path == _NAMESPACES:
+                    denied[name] = error
+                elif error.status not in {404, 409}:
+                    raise
+        if denied:
+            self._await_cascade(denied)
+        return bool(items) and not self._dry_run
+
+    def _await_cascade(self, denied: dict[str, ApiError]) -> None:
+        """An operator may deny the deletion of a namespace that it deletes with its parent. Raises the denial of a
+        namespace that outlives the others."""
+        with suppress(WaitTimeout):  # the caller reports namespaces that are stuck
+            eventually(
+                lambda: all(item["metadata"]["name"] in denied for item in self._items(_NAMESPACES)),
+                what="the deleted namespaces are gone",
+                timeout=GONE_DEADLINE,
+            )
+        for meta in (item["metadata"] for item in self._items(_NAMESPACES)):
+            if meta["name"] in denied and not meta.get("deletionTimestamp"):
+                raise denied[meta["name"]]
+
+    def _why(self, path: str) -> str:
+        if path != _NAMESPACES:
+            return ""
+        names = [str(item["metadata"]["name"]) for item in self._items(path)]
+        return "; " + "; ".join(f"{name}: {self._cluster.remains(name)}" for name in names)

@@ -1,0 +1,216 @@
+"""The conditions of `wait`: readiness by kind, a status condition, a field, a function, existence and deletion."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import condition, group_of, is_ready
+from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pytest_k8sha.clusters.kube.resources import Object
+
+    Judgement = tuple[bool, str]
+    """Whether the condition is met, and a description of the current state."""
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+ABSENT = "it does not exist"
+
+_FIELD = re.compile(rf"(?P<path>{jsonpath.PATTERN})\}}?'?(?:=(?P<value>.*))?", re.DOTALL)
+_BEFORE_FIELD = re.compile(r"^(?:jsonpath=)?'?\{?\$?\.?")
+_BUILT_IN = frozenset({"rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"})
+"""The API groups of Kubernetes itself that have more than one word before ``.k8s.io``."""
+
+
+@dataclass(frozen=True)
+class Goal:
+    """A condition to wait for. ``description`` completes "deployment/shop …". ``judge`` receives the object, or None if
+    it does not exist. Unless ``starting`` is set, a workload can meet it without running."""
+
+    description: str
+    judge: Callable[[Object | None], Judgement]
+    starting: bool = True
+    ready: bool = False
+    """Whether the object must be ready for use, and not just momentarily."""
+
+
+def parse(text: str | Callable[[Object], Any]) -> Goal:
+    """Parses a wait condition.
+
+    Accepts the values of `kubectl wait --for` (``create``, ``delete``, ``condition=NAME[=STATUS]``,
+    ``jsonpath={.status.phase}=Bound``), a bare condition name, a field such as ``.status.phase=Bound``, or a function
+    of the object. An empty string means the readiness of the kind.
+
+    Raises `UsageError`.
+    """
+    if callable(text):
+        from pytest_k8sha.core.condition_source import expression
+
+        return Goal(f"satisfies {expression(text)}", _by(text))
+    phrase = text.strip()
+    if phrase in {"", "ready"}:
+        return Goal("is ready", lambda obj: (False, ABSENT) if obj is None else readiness(obj), ready=True)
+    if phrase == "create":
+        return Goal("exists", lambda obj: (obj is not None, "it exists" if obj else ABSENT), starting=False)
+    if phrase == "delete":
+        return Goal("is gone", lambda obj: (obj is None, _remains(obj) if obj else ABSENT), starting=False)
+    if re.fullmatch(r"(condition=[^=\s]+|[A-Za-z]\w*)(=\w+)?", phrase):
+        name, _, status = phrase.removeprefix("condition=").partition("=")
+        return _conditional(name, status or "True")
+    match = _FIELD.fullmatch(_BEFORE_FIELD.sub(".", phrase))
+    if not match or phrase.startswith("condition="):
+        raise UsageError(
+            "unknown condition to wait for",
+            value=text,
+            remedy="give a condition such as Available, a field such as .status.phase=Bound, `create`, `delete`, "
+            "or a function of the object. A JSONPath may have fields, indexes, [*] and filters with == or !=",
+        )
+    return _field(match["path"], match["value"])
+
+
+def _by(function: Callable[[Object], Any]) -> Callable[[Object | None], Judgement]:
+    def judge(obj: Object | None) -> Judgement:
+        if obj is None:
+            return False, ABSENT
+        try:
+            value = function(obj)
+        except (KeyError, IndexError, TypeError) as error:  # a status that is not written yet
+            return False, f"{type(error).__name__}: {error}"
+        return bool(value), repr(value)
+
+    return judge
+
+
+def _conditional(name: str, status: str) -> Goal:
+    def judge(obj: Object | None) -> Judgement:
+        if obj is None:
+            return False, ABSENT
+        current = condition(obj, name)
+        if not current:
+            types = [str(c.get("type")) for c in (obj.get("status") or {}).get("conditions") or []]
+            return False, f"it has no condition {name} (its conditions: {', '.join(types) or 'none'})"
+        state = (
+            f"{current['type']}={current.get('status')} {current.get('reason') or ''} {current.get('message') or ''}"
+        )
+        if is_outdated(obj, current):
+            return False, f"{state.strip()} (of an earlier generation)"
+        return str(current.get("status")).lower() == status.lower(), " ".join(state.split())
+
+    fails = status.lower() != "true" or name.lower() in {"failed", "failuretarget"}
+    return Goal(
+        f"has {name}={status}", judge, starting=not fails, ready=not fails and name.lower() in {"ready", "available"}
+    )
+
+
+def is_outdated(obj: Object, current: Any = None) -> bool:
+    """Whether the object's controller has not yet observed its latest generation."""
+    observed = (current or {}).get("observedGeneration") or (obj.get("status") or {}).get("observedGeneration")
+    # Argo Rollouts writes the number as a string, and its older releases wrote a hash.
+    return str(observed).isdecimal() and int(str(observed)) < obj["metadata"].get("generation", 0)
+
+
+def _field(path: str, expected: str | None) -> Goal:
+    accepted = {expected, expected.strip("'\"")} if expected is not None else set()
+
+    def judge(obj: Object | None) -> Judgement:
+        if obj is None:
+            return False, ABSENT
+        values = jsonpath.find(path, obj)
+        if not values:
+            return False, f"{path} is not set"
+        if len(values) > 1:  # kubectl refuses this too
+            remedy = "select one with an index or a filter, or give a function of the object"
+            raise UsageError(f"the JSONPath selects {len(values)} values", value=path, remedy=remedy)
+        text = jsonpath.as_text(values[0])
+        return (text in accepted if accepted else values[0] not in ("", [], {})), f"{path} is {text}"
+
+    return Goal(f"has {path}" + (f"={expected}" if expected is not None else ""), judge)
+
+
+def _remains(obj: Object) -> str:
+    finalizers = ", ".join(obj["metadata"].get("finalizers") or [])
+    if not obj["metadata"].get("deletionTimestamp"):
+        return "it exists, and its deletion was not requested"
+    return f"it waits for its finalizers {finalizers}" if finalizers else "it is being deleted"
+
+
+def readiness(obj: Object) -> Judgement:
+    """Whether an object is ready for use. For workloads this matches `kubectl rollout status`."""
+    status, spec = obj.get("status") or {}, obj.get("spec") or {}
+    if is_outdated(obj):
+        return False, "its controller has not seen the change yet"
+    expected = spec["replicas"] if isinstance(spec.get("replicas"), int) else 1
+    group = group_of(obj)
+    # Custom resources reuse these names. Only those with a pod template also keep the status fields.
+    match obj["kind"] if group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec else "":
+        case "Deployment":
+            counts = {name: status.get(f"{name}Replicas") or 0 for name in ("updated", "available")}
+            total = status.get("replicas") or 0
+            state = (
+                f"{counts['updated']} of {expected} replicas updated, {counts['available']} available, {total} in all"
+            )
+            return (
+                "observedGeneration" in status and counts["updated"] == counts["available"] == total == expected,
+                state,
+            )
+        case "StatefulSet":
+            return _stateful_set(spec, status, expected)
+        case "ReplicaSet" | "ReplicationController":
+            available = status.get("availableReplicas") or 0
+            return (
+                "observedGeneration" in status and available == expected,
+                f"{available} of {expected} replicas available",
+            )
+        case "DaemonSet":
+            desired = status.get("desiredNumberScheduled") or 0
+            counts = {name: status.get(name) or 0 for name in ("updatedNumberScheduled", "numberAvailable")}
+            state = (
+                f"{counts['numberAvailable']} of {desired} nodes have it, {counts['updatedNumberScheduled']} updated"
+            )
+            return "observedGeneration" in status and set(counts.values()) <= {desired}, state
+        case "Pod":
+            phase = status.get("phase", "unknown")
+            return phase == "Succeeded" or is_ready(obj), f"its phase is {phase}"
+        case "Job":
+            counts = {name: status.get(name) or 0 for name in ("active", "succeeded", "failed")}
+            state = ", ".join(f"{count} {name}" for name, count in counts.items())
+            return condition(obj, "Complete").get("status") == "True", f"its pods: {state}"
+        case "PersistentVolumeClaim" | "Namespace":
+            phase = status.get("phase")
+            return phase in {"Bound", "Active"}, f"its phase is {phase}"
+        case "CustomResourceDefinition":
+            return _conditional("Established", "True").judge(obj)
+    if judgement := custom_readiness.readiness(group, obj):
+        return judgement
+    if name := custom_readiness.CONDITIONS.get((group, obj["kind"])):
+        return _conditional(name, "True").judge(obj)
+    if names := [name for name in ("Ready", "Available") if condition(obj, name)]:
+        return _conditional(names[0], "True").judge(obj)
+    if group in _BUILT_IN or "." not in group.removesuffix(".k8s.io"):
+        return True, "it exists"
+    # A custom resource without a status has not been reconciled yet.
+    state = _conditional("Ready", "True").judge(obj)[1]
+    return False, f"{state}; if its kind never gets one, wait for `create`, another condition or a field"
+
+
+def _stateful_set(spec: Object, status: Object, expected: int) -> Judgement:
+    ready, updated = status.get("readyReplicas") or 0, status.get("updatedReplicas") or 0
+    strategy = spec.get("updateStrategy") or {}
+    partition = (strategy.get("rollingUpdate") or {}).get("partition") or 0
+    on_delete = strategy.get("type") == "OnDelete"  # its currentRevision is not advanced by older controllers
+    if partition or on_delete:
+        complete = updated >= expected - partition
+    else:
+        complete = status.get("currentRevision") == status.get("updateRevision")
+    state = f"{ready} of {expected} replicas ready"
+    if not complete:
+        state += ", the update is not complete" + (
+            ": OnDelete updates a pod only when it is deleted" if on_delete else ""
+        )
+    return "observedGeneration" in status and ready == expected and complete, state

@@ -1,0 +1,67 @@
+"""Readiness of well-known custom resources that have no condition ``Ready``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+
+    from pytest_k8sha.clusters.kube.resources import Object
+
+GATEWAY_API = "gateway.networking.k8s.io"
+
+CONDITIONS = {
+    (GATEWAY_API, "Gateway"): "Programmed",
+    (GATEWAY_API, "GatewayClass"): "Accepted",
+}
+"""The condition that means ready, by API group and kind."""
+
+
+@dataclass(frozen=True)
+class ReadinessRule:
+    """When the custom resources of some kinds are ready.
+
+    ``evaluate`` takes the ``status`` and returns whether the object is ready and a description of its state, or None to
+    fall back to the generic conditions. Omit it for kinds whose readiness no controller reports: like a ConfigMap, they
+    are ready as soon as they exist.
+    """
+
+    api_group: str
+    kinds: Collection[str]
+    evaluate: Callable[[Object], tuple[bool, str] | None] | None = None
+
+
+READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint("readiness_rules")
+
+_BUILT_IN = [ReadinessRule(GATEWAY_API, ["ReferenceGrant"])]
+
+
+def readiness(group: str, obj: Object) -> tuple[bool, str] | None:
+    """Returns whether the object is ready and a description of its state; None if there is no rule for its kind."""
+    kind = obj["kind"]
+    if group == GATEWAY_API and kind.endswith("Route"):
+        return _route(obj)
+    for rule in (*_BUILT_IN, *READINESS_RULES):
+        if rule.api_group == group and kind in rule.kinds:
+            return rule.evaluate(obj.get("status") or {}) if rule.evaluate else (True, "it exists")
+    return None
+
+
+def _route(route: Object) -> tuple[bool, str]:
+    """A route is ready when each of its parents has accepted its current generation and resolved its references."""
+    parents = (route.get("status") or {}).get("parents") or []
+    expected = max(1, len((route.get("spec") or {}).get("parentRefs") or []))
+    generation, accepted = route["metadata"].get("generation", 0), 0
+    for parent in parents:
+        for condition in parent.get("conditions") or []:
+            if condition.get("observedGeneration", generation) < generation:
+                continue
+            if condition["type"] in {"Accepted", "ResolvedRefs"} and condition["status"] != "True":
+                state = f"{condition['type']}={condition['status']} {condition.get('reason', '')}"
+                return False, f"{parent['parentRef']['name']} reports {state} {condition.get('message', '')}".strip()
+            accepted += condition["type"] == "Accepted"
+    return accepted >= expected, f"{accepted} of {expected} parents have accepted it"

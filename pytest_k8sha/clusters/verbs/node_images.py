@@ -1,0 +1,105 @@
+"""Loads locally built images onto the nodes of a cluster."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol
+
+from filelock import FileLock
+
+from pytest_k8sha.clusters.verbs.images import named_in
+from pytest_k8sha.core import files
+from pytest_k8sha.core.errors import ImpactRefused, K8shaError, UsageError
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from pytest_k8sha.clusters.providers.base import ClusterState
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+RECORD = "images.json"
+"""The file, next to a cluster's state, that records which build of each image was loaded onto its nodes."""
+BUILD = 1200.0
+"""The build timeout in seconds."""
+
+
+class _Engine(Protocol):
+    name: str
+
+    def image(self, name: str) -> dict[str, Any]: ...
+    def build(self, image: str, folder: Path, *, timeout: float) -> None: ...
+
+
+class _Images(Protocol):
+    @property
+    def engine(self) -> _Engine: ...
+    def load(self, image: str) -> None: ...
+    def may_differ(self, image: str) -> bool: ...
+
+
+class NodeImages:
+    """The images on one cluster's nodes. A ``provider`` that can load images has the method ``images``."""
+
+    def __init__(self, provider: Any, state: ClusterState, ceiling: Impact) -> None:
+        self._provider, self._state, self._ceiling = provider, state, ceiling
+        self._record = Path(state.place) / RECORD
+        self._unchanged: dict[str, str] = {}
+        """The builds that the nodes already had before the local container engine retagged any image."""
+        self.problems: dict[str, str] = {}
+        """Why each image that failed to load did so."""
+
+    def _images(self) -> _Images | None:
+        images = getattr(self._provider, "images", None)
+        return images(self._state) if images else None
+
+    def load(self, image: str, build: Path | None = None) -> None:
+        """Builds the image if a folder is given, and copies it to every node that lacks this build.
+
+        Raises `UsageError` if the provider cannot load images, and `ProgramFailed` with the engine's error output.
+        """
+        images = self._images()
+        if images is None:
+            raise UsageError(
+                f"the provider {self._state.provider} cannot copy images to the nodes of {self._state.name}",
+                value=image,
+                remedy="push it to a registry that the nodes can reach, or use a cluster of the provider kind",
+            )
+        if self._ceiling < Impact.EXERCISE:
+            raise ImpactRefused(
+                f"copying an image to the nodes has the impact exercise, above the ceiling of {self._state.name}",
+                value=str(self._ceiling),
+            )
+        if build:
+            images.engine.build(image, build, timeout=BUILD)
+        self._copy(images, image)
+
+    def load_named(self, manifests: Iterable[Mapping[str, Any]]) -> None:
+        """Copies the images that the manifests name and the local container engine has. The nodes must already have any
+        other image, or pull it."""
+        names = named_in(manifests)
+        images = self._images() if names and self._ceiling >= Impact.EXERCISE else None
+        for name in names if images else ():
+            try:
+                if images and images.engine.image(name):
+                    self._copy(images, name, only_new=True)
+            except K8shaError as error:  # the nodes may be able to pull it; if not, a wait reports this
+                self.problems[name] = str(error)
+
+    def _copy(self, images: _Images, image: str, *, only_new: bool = False) -> None:
+        """Copies the image unless any process has already copied this build. With ``only_new``, also skips an image
+        that the nodes had from the start."""
+        build = str(images.engine.image(image).get("Id", ""))
+        with FileLock(self._record.with_suffix(".lock"), timeout=BUILD):
+            builds = json.loads(self._record.read_text()) if self._record.exists() else {}
+            copied = builds.get(image) or (self._unchanged.get(image) if only_new else None)
+            if build and copied == build:
+                return
+            if only_new and image not in builds and not images.may_differ(image):
+                self._unchanged[image] = build
+                return
+            images.load(image)
+            files.write(self._record, json.dumps({**builds, image: build}))
+        self.problems.pop(image, None)

@@ -1,0 +1,64 @@
+"""Finds the pods that an object selects, ordered by how suitable they are to connect to."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import annotations_of, is_serving, labels_of
+from pytest_k8sha.clusters.kube.selectors import covers, selects
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import ObjectRef
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+HASH = "pod-template-hash"
+REVISION = "deployment.kubernetes.io/revision"
+
+
+def pods_of(client: Client, obj: Object) -> list[Object]:
+    """The pods of a workload, a Job or a Service, or the pod itself: ready ones first, then the newest; those that are
+    being deleted last.
+
+    Raises `UsageError` for an object without a selector.
+    """
+    if obj["kind"] == "Pod":
+        return [obj]
+    selector = (obj.get("spec") or {}).get("selector")
+    if not selector:
+        raise UsageError(
+            f"{ObjectRef.of(obj)} selects no pods",
+            remedy="name a pod, a Deployment, StatefulSet, DaemonSet, ReplicaSet, Job or Service",
+        )
+    by_expression = bool(set(selector) & {"matchLabels", "matchExpressions"})
+    matches = selects if by_expression else covers
+    pods = client.resource("v1", "Pod").list(obj["metadata"]["namespace"])
+    chosen = [pod for pod in pods if matches(selector, labels_of(pod))]
+    chosen.sort(key=lambda pod: str(pod["metadata"]["creationTimestamp"]), reverse=True)
+    chosen.sort(key=lambda pod: (bool(pod["metadata"].get("deletionTimestamp")), not is_serving(pod)))
+    return chosen
+
+
+def replica_set(client: Client, deployment: Object) -> Object | None:
+    """Returns the ReplicaSet of a Deployment's current template; None until the controller has created it."""
+    owned = [
+        rs
+        for rs in client.resource("apps/v1", "ReplicaSet").list(deployment["metadata"]["namespace"])
+        if any(o.get("uid") == deployment["metadata"]["uid"] for o in rs["metadata"].get("ownerReferences") or [])
+    ]
+    return max(owned, key=lambda rs: int(annotations_of(rs).get(REVISION, 0)), default=None)
+
+
+def current_pods(client: Client, obj: Object) -> list[Object]:
+    """Like `pods_of`, without pods of an old revision and pods that are being deleted."""
+    pods = [pod for pod in pods_of(client, obj) if not pod["metadata"].get("deletionTimestamp")]
+    if obj["kind"] == "Deployment":
+        template = labels_of(replica_set(client, obj) or {}).get(HASH)
+        return [pod for pod in pods if labels_of(pod).get(HASH) == template]
+    revision = (obj.get("status") or {}).get("updateRevision")
+    if obj["kind"] == "StatefulSet" and revision:
+        return [pod for pod in pods if labels_of(pod).get("controller-revision-hash") == revision]
+    return pods

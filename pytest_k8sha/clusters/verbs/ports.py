@@ -1,0 +1,55 @@
+"""Resolves an object and a port to a pod and its container port."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.verbs.pods import pods_of
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+def endpoint(client: Client, obj: Object, port: int | str) -> tuple[Object, int]:
+    """Returns a pod of the object and its port number. For a Service, ``port`` is a Service port. A name refers to a
+    container port, and 0 to the first port.
+
+    Raises `UsageError` for an undeclared port, and `Inconclusive` while no pod is running.
+    """
+    target: int | str = port
+    if obj["kind"] == "Service":
+        target = _target(obj, port)
+    pods = [pod for pod in pods_of(client, obj) if is_running(pod)]
+    if not pods:
+        raise Inconclusive(f"{obj['kind']} {obj['metadata']['name']} has no running pod")
+    if isinstance(target, int) and target:
+        return pods[0], target
+    ports = [p for container in _containers(pods[0]) for p in container.get("ports") or []]
+    for declared in ports:
+        if target in {0, declared.get("name")}:
+            return pods[0], int(declared["containerPort"])
+    names = [str(p.get("name") or p["containerPort"]) for p in ports]
+    raise UsageError(f"pod {pods[0]['metadata']['name']} declares no such port", value=target, allowed=names)
+
+
+def is_running(pod: Object) -> bool:
+    return (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get("deletionTimestamp")
+
+
+def _containers(pod: Object) -> list[dict[str, Any]]:
+    return [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
+
+
+def _target(service: Object, port: int | str) -> int | str:
+    ports = service["spec"].get("ports") or []
+    for declared in ports:
+        if port in {0, declared["port"], declared.get("name")}:
+            target = declared.get("targetPort") or declared["port"]
+            return target if isinstance(target, int) else str(target)
+    allowed = [str(declared["port"]) for declared in ports]
+    raise UsageError(f"service {service['metadata']['name']} has no such port", value=port, allowed=allowed)

@@ -1,0 +1,44 @@
+"""Runs the binaries that the user has installed: kubectl, kustomize and helm."""
+
+from __future__ import annotations
+
+import shutil
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.errors import ProgramUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+PAGES = {
+    "kubectl": "https://kubernetes.io/docs/tasks/tools/",
+    "kustomize": "https://kubectl.docs.kubernetes.io/installation/kustomize/",
+    "helm": "https://helm.sh/docs/intro/install/",
+}
+
+
+def run(
+    commands: Sequence[Sequence[str | Path]],
+    *,
+    need: str,
+    stdin: bytes | None = None,
+    env: Mapping[str, str] | None = None,
+    timeout: float = 60.0,
+) -> processes.Completed:
+    """Runs the first command whose binary is on PATH.
+
+    Raises `ProgramUnavailable` with ``need``, the purpose of the binary, or `ProgramFailed` with its error output.
+    """
+    for command in commands:
+        path = shutil.which(str(command[0]))
+        if path:
+            return processes.run([path, *command[1:]], stdin=stdin, env=env, timeout=timeout)
+    names = [str(command[0]) for command in commands]
+    raise ProgramUnavailable(
+        f"{need} needs the program {' or '.join(names)}, and none is on PATH",
+        remedy=f"install it: {', '.join(PAGES[name] for name in names)}",
+    )

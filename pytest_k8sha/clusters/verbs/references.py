@@ -1,0 +1,86 @@
+"""Objects by the names that `kubectl` takes: ``deployment/shop``, ``deploy/shop``, ``issuer.cert-manager.io/web``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import KindNotServed, UsageError
+from pytest_k8sha.core.model import ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.resources import Object, Resource
+
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+@dataclass(frozen=True)
+class ObjectName:
+    """A reference to an object that may not exist. ``kind`` is as the user wrote it."""
+
+    client: Client
+    kind: str
+    name: str
+    namespace: str
+
+    @classmethod
+    def parse(cls, client: Client, reference: str | Mapping[str, Any], namespace: str) -> ObjectName:
+        """``reference`` is TYPE/NAME, or an object as `apply` returns it. Raises `UsageError`."""
+        if not isinstance(reference, str):
+            ref = ObjectRef.of(dict(reference))
+            version, slash, _ = ref.api_version.rpartition("/")
+            return cls(client, f"{ref.kind}.{version}" if slash else ref.kind, ref.name, ref.namespace or namespace)
+        kind, slash, name = reference.partition("/")
+        if not (kind and slash and name) or "/" in name:
+            raise UsageError("an object is named as TYPE/NAME", value=reference, remedy="such as deployment/shop")
+        return cls(client, kind, name, namespace)
+
+    def __str__(self) -> str:
+        return f"{self.kind.partition('.')[0].lower()}/{self.name}"
+
+    @property
+    def qualified(self) -> bool:
+        """Whether the kind includes its API group. A CustomResourceDefinition may then add it later."""
+        return "." in self.kind
+
+    @property
+    def namespaced(self) -> bool:
+        """Whether the kind is namespaced. Raises `KindNotServed`, unless the kind may be added later."""
+        try:
+            return resolve(self.client, self.kind).namespaced
+        except KindNotServed:
+            if self.qualified:
+                return True
+            raise
+
+    @property
+    def resource(self) -> Resource:
+        """Raises `KindNotServed`."""
+        kind = resolve(self.client, self.kind)
+        return self.client.resource(kind.api_version, kind.kind)
+
+    def get(self) -> Object:
+        """Returns the object. Raises `ApiError` if it does not exist."""
+        return self.resource.get(self.name, self.namespace)
+
+    def find(self) -> Object | None:
+        return self.resource.find(self.name, self.namespace)
+
+
+def resolve(client: Client, text: str) -> Kind:
+    """Resolves a singular, plural or short name, with or without its group, to a kind. Raises `KindNotServed` with the
+    closest match."""
+    name, _, group = text.lower().partition(".")
+    for kind in client.discovery.preferred:
+        if name in {kind.plural, kind.kind.lower(), *kind.short} and group in {"", kind.group}:
+            return kind
+    raise KindNotServed(
+        "the cluster does not offer this kind",
+        value=text,
+        allowed=sorted({kind.kind.lower() for kind in client.discovery.preferred if kind.kind}),
+    )

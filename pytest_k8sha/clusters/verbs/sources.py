@@ -1,0 +1,95 @@
+"""The sources of `apply`: dictionaries, files, folders, kustomizations and Helm charts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.verbs import programs
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.discovery import Requests
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+Source = Mapping[str, Any] | str | Path
+Manifest = dict[str, Any]
+
+KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+CHART = "Chart.yaml"
+
+
+@dataclass(frozen=True)
+class PackageFormat:
+    """A format of packaged manifests, such as Helm charts. ``matches`` returns whether a file or folder has it.
+
+    ``render(path, namespace, values, client=, applied_with=)`` returns the objects that an installation creates.
+    ``client`` is None without a cluster. ``applied_with``, which is optional, holds the objects of the other sources.
+    """
+
+    matches: Callable[[Path], bool]
+    render: Callable[..., list[Manifest]]
+
+
+PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint("package_formats")
+
+
+def package_format(path: Path) -> PackageFormat | None:
+    """Returns the format of the package at a path, or None if it is not a package."""
+    return next((candidate for candidate in PACKAGE_FORMATS if candidate.matches(path)), None)
+
+
+def read(
+    sources: Source | Iterable[Source],
+    *,
+    folders: Iterable[Path],
+    namespace: Callable[[], str],
+    values: Mapping[str, Any] | None = None,
+    client: Requests | None = None,
+) -> list[Manifest]:
+    """Returns the objects of all sources in dependency order, or in the given order if all are dictionaries.
+
+    A relative path is searched for in ``folders``, in order. ``values`` replace ``${name}`` in files and are the values
+    of a chart, which is rendered for the namespace and for the cluster of ``client``. Raises `FileProblems`,
+    `ProgramUnavailable` if kustomize or helm is needed but missing, and `ProgramFailed` with their error output.
+    """
+    items = [sources] if isinstance(sources, (Mapping, str, Path)) else list(sources)
+    dictionaries = [dict(item) for item in items if isinstance(item, Mapping)]
+    objects = list(dictionaries)
+    bases, plain, packages = list(folders), list[Path](), list[tuple[Path, PackageFormat]]()
+    for item in items:
+        if isinstance(item, Mapping):
+            continue
+        path = next((base / item for base in bases if (base / item).exists()), bases[0] / item)
+        if any((path / name).is_file() for name in KUSTOMIZATIONS):
+            objects += _kustomization(path, _texts(values))
+        elif package := package_format(path):
+            packages.append((path, package))
+        else:
+            plain.append(path)
+    if plain:
+        objects += manifests.load(plain, _texts(values))
+    for path, package in packages:
+        objects += package.render(path, namespace(), values or {}, client=client, applied_with=objects)
+    return manifests.in_order(objects) if len(items) > len(dictionaries) else objects
+
+
+def _texts(values: Mapping[str, Any] | None) -> dict[str, str]:
+    structured = [name for name, value in (values or {}).items() if not isinstance(value, (str, int, float))]
+    if structured:
+        raise UsageError(
+            "the value of a manifest placeholder must be a string or a number", value=", ".join(structured)
+        )
+    return {name: str(value) for name, value in (values or {}).items()}
+
+
+def _kustomization(path: Path, values: Mapping[str, str]) -> list[Manifest]:
+    candidates = [commands.argv("kustomize build {}", path), commands.argv("kubectl kustomize {}", path)]
+    answer = programs.run(candidates, need=f"the kustomization {path}")
+    return manifests.load_text(answer.stdout, f"{path} (kustomize build)", values)

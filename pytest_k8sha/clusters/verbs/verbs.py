@@ -1,0 +1,304 @@
+"""The common cluster operations, named as in `kubectl`. They are methods of `pytest_k8sha.Cluster`."""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import contextmanager
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pytest_k8sha.clusters.kube import simulated_nodes
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.forward import Forward
+from pytest_k8sha.clusters.verbs import command as kubectl
+from pytest_k8sha.clusters.verbs import conditions, container_logs
+from pytest_k8sha.clusters.verbs.applied import AppliedObjects
+from pytest_k8sha.clusters.verbs.http_proxy import HttpProxy
+from pytest_k8sha.clusters.verbs.pods import pods_of
+from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
+from pytest_k8sha.clusters.verbs.ports import endpoint, is_running
+from pytest_k8sha.clusters.verbs.references import ObjectName
+from pytest_k8sha.clusters.verbs.wait import STEADY, Wait
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NodesSimulated, UsageError
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from contextlib import AbstractContextManager
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.execute import Executed
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.node_images import NodeImages
+    from pytest_k8sha.core.safety.guard import Guard
+
+    Reference = str | Mapping[str, Any]
+    """``deployment/shop``, or the object itself."""
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+START = 120.0
+"""The default timeout in seconds for a workload to become ready."""
+RESTARTED = "kubectl.kubernetes.io/restartedAt"
+
+
+class _Capabilities(Protocol):
+    def missing(self, requires: Iterable[str]) -> list[str]: ...
+
+
+class Verbs:
+    """Each verb takes TYPE/NAME, such as ``deployment/shop``, or an object that `apply` returned. ``namespace``
+    defaults to the test's namespace. Verbs raise the client's errors, and a failed wait reports what blocks it."""
+
+    ceiling: Impact
+    guard: Guard
+    test_namespace: Callable[[], str] | None = None
+    """Returns the namespace of the running test, which is created on first use."""
+    note_namespace: Callable[[str], None] | None = None
+    """Called with each namespace of the run that a verb uses, and any other that objects are applied to."""
+
+    if TYPE_CHECKING:
+
+        @property
+        def name(self) -> str: ...
+
+        @property
+        def client(self) -> Client: ...
+
+        @property
+        def kubeconfig(self) -> Path: ...
+
+        @property
+        def node_images(self) -> NodeImages: ...
+
+        @property
+        def capabilities(self) -> _Capabilities: ...
+
+    @property
+    def namespace(self) -> str:
+        """The test's own namespace, as the fixture `namespace` gives it. Raises `UsageError` outside of a test."""
+        if self.test_namespace is None:
+            raise UsageError("no test is running, so there is no default namespace", remedy="give namespace=…")
+        return self.test_namespace()
+
+    @cached_property
+    def applied_objects(self) -> AppliedObjects:
+        """What was applied, and has not been waited for."""
+        return AppliedObjects()
+
+    def _target(self, reference: Reference, namespace: str) -> ObjectName:
+        target = ObjectName.parse(self.client, reference, namespace)
+        if not target.namespace and target.namespaced:
+            target = ObjectName.parse(self.client, reference, self.namespace)
+        candidate = target.namespace in self.guard.namespaces or target.namespace.startswith("k8sha-")  # any worker's
+        if self.note_namespace and candidate and self.guard.owns(target.namespace):
+            self.note_namespace(target.namespace)
+        return target
+
+    def require_real_pods(self, verb: str) -> None:
+        """Raises `NodesSimulated` where no pod runs."""
+        if self.capabilities.missing(["nodes:real"]):
+            raise NodesSimulated(
+                f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated",
+                remedy=simulated_nodes.REMEDY,
+            )
+
+    def kubectl(self, *arguments: str, namespace: str = "", stdin: bytes | None = None, timeout: float = 60.0) -> Any:
+        """Runs `kubectl` with a command line or with separate arguments: ``cluster.kubectl("get pods -l app=shop")``.
+        Returns dictionaries if the command can print JSON, otherwise text."""
+        verb = kubectl.split(arguments)[:1]
+        if verb and verb[0] in kubectl.TO_KUBELET and not self.capabilities.missing(["nodes:simulated"]):
+            self.require_real_pods(f"kubectl {verb[0]}")
+
+        def default_namespace() -> str:
+            in_test = self.test_namespace is not None and self.ceiling >= Impact.EXERCISE
+            return namespace or (self.namespace if in_test else "")
+
+        return kubectl.run(
+            self.client,
+            arguments,
+            kubeconfig=self.kubeconfig,
+            namespace=default_namespace,
+            stdin=stdin,
+            timeout=timeout,
+        )
+
+    def get(self, reference: Reference, namespace: str = "") -> Object:
+        """Returns the current state of the object."""
+        return self._target(reference, namespace).get()
+
+    def delete(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> None:
+        """Deletes an object, and waits until it is gone. With ``timeout=0`` it does not wait."""
+        target = self._target(reference, namespace)
+        target.resource.delete(target.name, target.namespace)
+        if timeout:
+            self._wait(target, conditions.parse("delete"), timeout)
+
+    def wait(
+        self,
+        reference: Reference,
+        condition: str | Callable[[Object], Any] = "",
+        namespace: str = "",
+        *,
+        timeout: float = START,
+    ) -> Object:
+        """Waits for an object, which need not exist yet, and returns it.
+
+        By default, waits until it is ready: a workload is rolled out, a Job complete, a claim bound. ``condition`` may
+        be a value of `kubectl wait --for` (``Available``, ``jsonpath={.status.phase}=Bound``, ``create``, ``delete``)
+        or a function of the object.
+
+        Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or else
+        `WaitTimeout`. Both report what blocks the object.
+        """
+        target = self._target(reference, namespace)
+        return self._wait(target, conditions.parse(condition), timeout) or {}
+
+    def execute(
+        self,
+        reference: Reference,
+        command: str | Sequence[str],
+        namespace: str = "",
+        *,
+        container: str = "",
+        stdin: bytes = b"",
+        timeout: float = 30.0,
+    ) -> Executed:
+        """Runs a command in a pod of the object, and returns ``code``, ``stdout`` and ``stderr``. A string is split
+        using shell syntax, but no shell runs."""
+        self.require_real_pods("execute")
+        pod = self._running(self._target(reference, namespace))
+        argv = shlex.split(command) if isinstance(command, str) else command
+        meta = pod["metadata"]
+        return execute(
+            self.client, meta["name"], meta["namespace"], argv, container=container, stdin=stdin, timeout=timeout
+        )
+
+    def logs(
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        container: str = "",
+        previous: bool = False,
+        tail: int | None = None,
+        since: float | None = None,
+    ) -> str:
+        """Returns the container logs of an object's pods, pod by pod, limited to the last ``tail`` lines and the last
+        ``since`` seconds. ``previous`` selects the logs from before the last restart."""
+        self.require_real_pods("logs")
+        obj = self._target(reference, namespace).get()
+        query = {"tailLines": tail, "sinceSeconds": since and max(1, round(since)), "previous": previous or None}
+        return "".join(
+            container_logs.read(self.client, pod, name, **query)
+            for pod in pods_of(self.client, obj)
+            for name in container_logs.containers_of(pod, container, restarted=previous)
+        )
+
+    def events(self, reference: Reference | None = None, namespace: str = "") -> list[Object]:
+        """Returns the events of a namespace or of one object, oldest first."""
+        if reference is None:
+            where, name = namespace or self.namespace, ""
+        else:
+            target = self._target(reference, namespace)
+            where, name = target.namespace or "default", target.name
+        fields = f"involvedObject.name={name}" if name else None
+        events = self.client.resource("v1", "Event").list(where, fields=fields)
+        if reference is not None:
+            kind = self._target(reference, namespace).resource.kind.kind
+            events = [event for event in events if event["involvedObject"].get("kind") == kind]
+        return sorted(events, key=_time)
+
+    def forward(
+        self,
+        reference: Reference,
+        port: int | str = 0,
+        namespace: str = "",
+        *,
+        local_port: int = 0,
+        scheme: str = "http",
+        timeout: float = START,
+    ) -> AbstractContextManager[str]:
+        """Forwards a local port to a pod and yields its URL: ``with cluster.forward("service/shop", 80) as url:``.
+
+        Waits for a running pod. When that pod is replaced, new connections go to another. A Service port is mapped to
+        its target port. ``port`` defaults to the first declared port.
+        """
+        self.require_real_pods("forward")
+        target = self._target(reference, namespace)
+        self._running(target, timeout)
+        return _forwarded(partial(PortForward, self._connector(target, port), local_port), scheme)
+
+    def proxy(
+        self, reference: Reference, namespace: str = "", *, timeout: float = START
+    ) -> AbstractContextManager[str]:
+        """Yields the URL of an HTTP proxy to a Service: ``with cluster.proxy("service/traefik") as proxy:``.
+
+        The proxy routes every host name to the Service, at the port of the requested URL, so a client can reach an
+        Ingress by its real host name.
+        """
+        self.require_real_pods("proxy")
+        target = self._target(reference, namespace)
+        self._running(target, timeout)
+        return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
+
+    def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
+        endpoint(self.client, target.get(), port)  # a wrong port is reported before anything is sent
+
+        def connect() -> Forward:
+            pod, number = endpoint(self.client, target.get(), port)
+            simulated_nodes.require_real_node(self.client, pod)
+            return Forward(self.client, pod["metadata"]["name"], pod["metadata"]["namespace"], number, lanes=1)
+
+        return connect
+
+    def scale(self, reference: Reference, replicas: int, namespace: str = "", *, timeout: float = START) -> None:
+        """Sets the number of replicas and waits until all are ready. With ``timeout=0`` it does not wait."""
+        target = self._target(reference, namespace)
+        patch = {"spec": {"replicas": replicas}}
+        target.resource.patch(target.name, patch, target.namespace, subresource="scale")
+        if timeout:
+            self._wait(target, conditions.parse(""), timeout)
+
+    def restart(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> None:
+        """Replaces the pods of a workload as `kubectl rollout restart` does, and waits until that is complete. With
+        ``timeout=0`` it does not wait."""
+        target = self._target(reference, namespace)
+        template = {"metadata": {"annotations": {RESTARTED: clock.wall().isoformat()}}}
+        target.resource.patch(target.name, {"spec": {"template": template}}, target.namespace)
+        if timeout:
+            self._wait(target, conditions.parse(""), timeout)
+
+    def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
+        steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY  # simulated pods do not crash
+        wait = Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
+        obj = wait.run(timeout)
+        if obj and goal.ready:
+            self.applied_objects.discard(obj)
+        return obj
+
+    def _running(self, target: ObjectName, timeout: float = START) -> Object:
+        """Returns a running pod of the object, preferably a ready one."""
+        chosen: list[Object] = []
+
+        def judge(obj: Object | None) -> tuple[bool, str]:
+            pods = pods_of(self.client, obj) if obj else []
+            chosen[:] = filter(is_running, pods)
+            return bool(chosen), f"{len(pods)} pods, none of them runs" if obj else conditions.ABSENT
+
+        self._wait(target, conditions.Goal("has a pod that runs", judge), timeout)
+        simulated_nodes.require_real_node(self.client, chosen[0])  # a cluster can have both kinds of nodes
+        return chosen[0]
+
+
+@contextmanager
+def _forwarded(listen: Callable[[], PortForward], scheme: str) -> Iterator[str]:
+    with listen() as listening:
+        yield f"{scheme}://{HOST}:{listening.port}"
+
+
+def _time(event: Object) -> str:
+    """Returns when an event was last seen, from the fields of the old or the new API, or else its creation time."""
+    return str(event.get("lastTimestamp") or event.get("eventTime") or event["metadata"]["creationTimestamp"])

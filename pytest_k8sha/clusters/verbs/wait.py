@@ -1,0 +1,179 @@
+"""Waits for an object, and fails early once the condition can no longer be met."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.clusters.verbs.container_logs import last_lines
+from pytest_k8sha.clusters.verbs.pods import current_pods, pods_of
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, KindNotServed, WaitFailed
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.conditions import Goal
+    from pytest_k8sha.clusters.verbs.failures import Failure
+    from pytest_k8sha.clusters.verbs.references import ObjectName
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+STEADY = 2.0
+WITH_PODS = frozenset({"Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Pod"})
+RECENT = 10.0
+"""Seconds of readiness after which a pod is considered stable."""
+NEVER = "2000-01-01T00:00:00Z"
+
+SHOWN = 5
+"""The maximum number of failures in a message."""
+
+
+@dataclass
+class Look:
+    """One observation of the object."""
+
+    reached: bool
+    state: str
+    obj: Object | None = None
+    failures: list[Failure] = field(default_factory=list)
+    pods: list[Object] = field(default_factory=list)
+
+
+class Wait:
+    """A wait for one object. Tracks how long each failure has lasted."""
+
+    def __init__(
+        self, client: Client, target: ObjectName, goal: Goal, *, uncopied: Mapping[str, str], steady: float
+    ) -> None:
+        """``uncopied`` gives the reason for each local image that could not be loaded onto the nodes. ``steady`` is the
+        number of seconds for which a workload without readiness probes must stay ready."""
+        self.steady = steady
+        self.client, self.target, self.goal, self.uncopied = client, target, goal, uncopied
+        self._since: dict[tuple[str, str], float] = {}
+        self._ready_since: float | None = None
+
+    def run(self, timeout: float) -> Object | None:
+        """Waits and returns the object; None if it was deleted.
+
+        Raises `WaitFailed` if the condition can no longer be met, or `WaitTimeout`. Both report what blocks the object.
+        """
+        return eventually(
+            self._look,
+            what=f"{self.target} {self.goal.description}",
+            timeout=timeout,
+            accept=lambda look: look.reached,
+            describe=self._describe,
+        ).obj
+
+    def _look(self) -> Look:
+        try:
+            obj = self.target.find()
+        except KindNotServed:
+            if not self.target.qualified:
+                raise
+            self.client.discovery.forget()  # a CustomResourceDefinition may add the kind later
+            return Look(*self.goal.judge(None))
+        reached, state = self.goal.judge(obj)
+        if not reached:
+            self._ready_since = None
+        elif obj is not None and self.goal.ready and self._may_crash(obj):
+            return Look(reached=False, state=f"{state}; a container without a readinessProbe has just started", obj=obj)
+        look = Look(reached, state, obj)
+        if not reached and obj is not None and self.goal.starting:
+            look.failures, look.pods = find(self.client, obj)
+            self._end_if_certain(look)
+        return look
+
+    def _may_crash(self, obj: Object) -> bool:
+        """Whether a container has just started and is ready only because it has no readinessProbe. A container that
+        exits immediately is briefly ready too."""
+        now = clock.now()
+        if self._ready_since is None:
+            self._ready_since = now
+        if not self.steady or obj["kind"] not in WITH_PODS or now - self._ready_since >= self.steady:
+            return False
+        return any(
+            any("readinessProbe" not in container for container in pod["spec"]["containers"])
+            and clock.epoch() - seconds_of(condition(pod, "Ready").get("lastTransitionTime") or NEVER) < RECENT
+            for pod in current_pods(self.client, obj)
+            if (pod.get("status") or {}).get("phase") == "Running"
+        )
+
+    def _end_if_certain(self, look: Look) -> None:
+        now = clock.now()
+        lasting = {(f.subject, f.remedy): f for f in look.failures}
+        self._since = {key: self._since.get(key, now) for key in lasting}
+        certain = [failure for key, failure in lasting.items() if now - self._since[key] >= failure.patience]
+        if certain:
+            worst = min(certain, key=lambda failure: failure.patience)
+            raise WaitFailed(
+                f"{self.target} {self.goal.description}: this condition can no longer be met ({look.state})\n{worst}",
+                remedy=worst.remedy,
+                log=self._log(look, worst),
+            )
+
+    def _log(self, look: Look, failure: Failure) -> list[str]:
+        problems = [
+            f"the local image {image} could not be copied to the nodes: {problem}"
+            for image, problem in self.uncopied.items()
+            if image in failure.remedy
+        ]
+        return problems + last_lines(self.client, self.target.namespace, look.pods, failure.pod, failure.container)
+
+    def _describe(self, look: Look) -> str:
+        """Describes the state and the failures, with the log of the first failure that has one."""
+        lines = [look.state, *(str(failure) for failure in look.failures[:SHOWN])]
+        if len(look.failures) > SHOWN:
+            lines.append(f"and {len(look.failures) - SHOWN} more")
+        lines += next((self._log(look, failure) for failure in look.failures if failure.container or self.uncopied), [])
+        lines += [f"remedy: {failure.remedy}" for failure in look.failures[:1] if failure.remedy]
+        return "\n".join(lines)
+
+
+def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
+    """Returns the failures that block an object, and its pods. Both are empty for an object without pods."""
+    if obj["kind"] == "Job":
+        ended = condition(obj, "Failed")
+        if ended.get("status") == "True":
+            return [_of_job(client, obj, ended)], pods_of(client, obj)
+    spec = obj.get("spec") or {}
+    if obj["kind"] != "Pod" and not (
+        isinstance(spec.get("selector"), dict) and spec["selector"] and ("template" in spec or obj["kind"] == "Service")
+    ):
+        return [], []
+    namespace = obj["metadata"]["namespace"]
+    try:
+        pods = current_pods(client, obj)
+        listed = client.resource("v1", "Pod").list(namespace)
+        events = client.resource("v1", "Event").list(namespace)
+    except ApiError as error:
+        if error.status == 403:  # a user who may not list pods waits until the deadline
+            return [], []
+        raise
+    names = {pod["metadata"]["name"] for pod in pods}
+    neighbours = [pod for pod in listed if pod["metadata"]["name"] not in names]
+    refused = failures.of_creation(obj, pods, neighbours, events) if "template" in spec else None
+    return [*([refused] if refused else []), *failures.of_pods(pods, neighbours, events)], pods
+
+
+def _of_job(client: Client, job: Object, ended: Any) -> Failure:
+    """Describes a failed Job. The log of its last pod has the cause."""
+    pods = pods_of(client, job)
+    pod = pods[0] if pods else None
+    container = pod["spec"]["containers"][0]["name"] if pod else ""
+    return failures.Failure(
+        f"Job {job['metadata']['name']}",
+        str(ended.get("reason", "Failed")),
+        str(ended.get("message", "")),
+        "the log has the cause",
+        0.0,
+        pod["metadata"]["name"] if pod else "",
+        container,
+    )

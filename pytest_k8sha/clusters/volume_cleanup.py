@@ -1,0 +1,78 @@
+"""Deletes the disks and snapshots that a storage system provisioned for a run, regardless of their class's retention
+policy.
+
+A class with the policy *Retain* would keep them, and they could not be traced to their run later.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pytest_k8sha.clusters.kube.resources import Resource
+from pytest_k8sha.core.errors import ApiError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.clusters.kube.discovery import Requests
+
+
+class ProvisionedResource(NamedTuple):
+    """A resource provisioned for an object: its kind, the field that references it, and its retention policy field."""
+
+    group: str
+    plural: str
+    part: str
+    name: str
+    policy: str
+
+
+SNAPSHOTS = "snapshot.storage.k8s.io"
+MADE = {
+    ("", "persistentvolumeclaims"): ProvisionedResource(
+        "", "persistentvolumes", "spec", "volumeName", "persistentVolumeReclaimPolicy"
+    ),
+    (SNAPSHOTS, "volumesnapshots"): ProvisionedResource(
+        SNAPSHOTS, "volumesnapshotcontents", "status", "boundVolumeSnapshotContentName", "deletionPolicy"
+    ),
+}
+"""The provisioned resource for each API group and resource type."""
+
+
+def release(client: Requests, group: str, plural: str, obj: Mapping[str, Any]) -> None:
+    """Sets the retention policy to *Delete*. Call this before deleting a claim or snapshot; other kinds are ignored.
+
+    It changes only a resource that was provisioned for this object, whose name ends with the object's uid; any other
+    volume could be a user's. Without permission to read it, the policy of its class applies. Raises `ApiError` and
+    `TransportError`.
+    """
+    provisioned = MADE.get((group, plural))
+    name = str((obj.get(provisioned.part) or {}).get(provisioned.name) or "") if provisioned else ""
+    kind = client.discovery.by_plural(provisioned.group, provisioned.plural) if provisioned else None
+    if provisioned is None or kind is None or not name.endswith(obj["metadata"]["uid"]):
+        return
+    resource = Resource(client, kind)
+    try:
+        volume = resource.find(name)
+    except ApiError as error:
+        if error.status != 403:
+            raise
+        return
+    if volume and volume["spec"].get(provisioned.policy) != "Delete":
+        client.guard.own.add((provisioned.group, provisioned.plural, name))
+        resource.patch(name, {"spec": {provisioned.policy: "Delete"}})
+
+
+def release_all(client: Requests, namespace: str) -> None:
+    """Calls `release` for each claim and snapshot in a namespace that is about to be deleted. If this identity cannot
+    list them, the run has created none."""
+    for group, plural in MADE:
+        kind = client.discovery.by_plural(group, plural)
+        try:
+            objects = Resource(client, kind).list(namespace) if kind else []
+        except ApiError as error:
+            if error.status not in {403, 404}:
+                raise
+            continue
+        for obj in objects:
+            release(client, group, plural, obj)

@@ -1,0 +1,1 @@
+"""What all other packages use: errors, core types, settings, time, processes, files, YAML and safety."""

@@ -1,0 +1,126 @@
+"""One HTTP request to a service, sent once on a connection of its own: no retry and no redirect hide an outage."""
+
+from __future__ import annotations
+
+import http.client
+import io
+import socket
+import ssl
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from _typeshed import ReadableBuffer, WriteableBuffer
+
+FAILURES = (OSError, http.client.HTTPException)
+"""The exceptions that `ask` raises if there is no usable response."""
+
+
+@dataclass(frozen=True)
+class Reply:
+    """An HTTP response. The names of ``headers`` are in lower case."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+    @property
+    def text(self) -> str:
+        return self.body.decode("utf-8", "replace")
+
+
+def checked(url: str) -> str:
+    """Returns the URL unchanged. Raises `UsageError` if it is not a valid HTTP or HTTPS URL."""
+    try:
+        parts = urlsplit(url)
+        valid = parts.scheme in {"http", "https"} and parts.hostname and parts.port != 0
+    except ValueError:
+        valid = False
+    if not valid:
+        raise UsageError("not a valid HTTP URL", value=url, allowed=["http://…", "https://…"])
+    return url
+
+
+def ask(
+    method: str, url: str, body: bytes | None = None, *, timeout: float, headers: Mapping[str, str] | None = None
+) -> Reply:
+    """Sends one request. ``timeout`` is in seconds and covers everything from the end of DNS resolution to the last
+    byte of the response.
+
+    Raises one of `FAILURES`, such as ``ConnectionRefusedError`` if nothing listens.
+    """
+    parts, deadline = urlsplit(url), clock.Deadline(timeout)
+    secure, host = parts.scheme == "https", parts.hostname or ""
+    default_port = 443 if secure else 80
+    connection = http.client.HTTPConnection(host, parts.port or default_port)
+    connection.default_port = default_port
+    link = _connected(host, connection.port, deadline)
+    try:
+        if secure:
+            context = ssl.create_default_context()
+            context.set_alpn_protocols(["http/1.1"])
+            link.settimeout(_left(deadline))
+            link = context.wrap_socket(link, server_hostname=host)
+        deadline_socket: Any = _DeadlineSocket(link, deadline)
+        connection.sock = deadline_socket
+        path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+        connection.request(method, path, body, dict(headers or {}))
+        response = connection.getresponse()
+        return Reply(response.status, {name.lower(): text for name, text in response.getheaders()}, response.read())
+    finally:
+        link.close()
+
+
+def _left(deadline: clock.Deadline) -> float:
+    """Returns the seconds left. Raises ``TimeoutError`` if the deadline has passed."""
+    if deadline.passed:
+        raise TimeoutError(f"timed out after {deadline.seconds:g} s")
+    return max(deadline.left, 0.001)  # 0 would mean not to wait at all
+
+
+def _connected(host: str, port: int, deadline: clock.Deadline) -> socket.socket:
+    """Connects to the first address that accepts. All attempts share one deadline."""
+    problem = OSError(f"{host} has no address")
+    for family, kind, protocol, _, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
+        link = socket.socket(family, kind, protocol)
+        try:
+            link.settimeout(_left(deadline))
+            link.connect(address)
+            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        except OSError as error:
+            link.close()
+            problem = error
+        else:
+            return link
+    raise problem
+
+
+class _DeadlineSocket(io.RawIOBase):
+    """A socket wrapper for `http.client` that applies one deadline to all reads and writes. The caller closes the
+    socket."""
+
+    def __init__(self, link: socket.socket, deadline: clock.Deadline) -> None:
+        self._link, self._clock = link, deadline
+
+    def sendall(self, data: ReadableBuffer) -> None:
+        self._link.settimeout(_left(self._clock))
+        self._link.sendall(data)
+
+    def readinto(self, buffer: WriteableBuffer) -> int:
+        self._link.settimeout(_left(self._clock))
+        return self._link.recv_into(buffer)
+
+    def readable(self) -> bool:
+        return True
+
+    def makefile(self, _: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def close(self) -> None:
+        """Does nothing, because `http.client` calls this before the response is read."""

@@ -1,0 +1,180 @@
+"""The core types: impact, severity, verdict, object references, run identity."""
+
+from __future__ import annotations
+
+import re
+import secrets
+from dataclasses import dataclass, field
+from enum import IntEnum, StrEnum
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.fix import Fix
+
+LABEL_RUN = "k8sha.dev/run"
+LABEL_OWNER = "k8sha.dev/owner"
+LABEL_EXPIRES = "k8sha.dev/expires"
+"""Seconds since the epoch after which anybody may delete the object."""
+
+LABEL_KEY = re.compile(r"(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
+
+PLATFORM = "platform"
+"""The owner of cluster-scoped objects, of system namespaces, and of what a run creates."""
+UNASSIGNED = "unassigned"
+"""The owner of a namespace that neither a tenant mapping nor a label assigns to a team."""
+
+METADATA_SERVICE = "169.254.169.254"
+"""The instance metadata address of the major clouds, which also serves credentials. Checks that connect to it use
+`pytest_k8sha.clusters.cluster.Cluster.metadata_service`; dry-run objects, which are never used, name this address."""
+
+ALL_NAMESPACES = "a rule admits all namespaces"
+"""An entry of `Finding.targets`. Such a rule shows in the cause code only if no other rule admits the same source."""
+
+NOWHERE = "none"
+"""A placeholder for the metadata address: no connection is attempted."""
+
+
+class Impact(IntEnum):
+    """The changes that a check may make to a cluster; each level includes the lower ones."""
+
+    OBSERVE = 1
+    """GET, LIST, WATCH and the access-review kinds."""
+    REHEARSE = 2
+    """Also writes with ``dryRun=All``."""
+    EXERCISE = 3
+    """Also its own labelled objects, in namespaces that the run created."""
+    DISRUPT = 4
+    """Also faults inside a declared blast radius."""
+
+    @classmethod
+    def parse(cls, text: str) -> Impact:
+        try:
+            return cls[text.strip().upper()]
+        except KeyError:
+            raise UsageError("unknown impact", value=text, allowed=[str(i) for i in cls]) from None
+
+    def __str__(self) -> str:
+        return self.name.lower()
+
+
+class Severity(IntEnum):
+    """How bad it is when a check fails."""
+
+    LOW = 1
+    MEDIUM = 2
+    HIGH = 3
+    CRITICAL = 4
+
+    @classmethod
+    def parse(cls, text: str) -> Severity:
+        try:
+            return cls[text.strip().upper()]
+        except KeyError:
+            raise UsageError("unknown severity", value=text, allowed=[str(s) for s in cls]) from None
+
+    def __str__(self) -> str:
+        return self.name.lower()
+
+
+class Verdict(StrEnum):
+    """The conclusion of a check. An error is never a denial, missing data is never a pass, and zero subjects never
+    pass."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    INCONCLUSIVE = "inconclusive"
+    NOT_EVALUATED = "not evaluated"
+
+
+@dataclass(frozen=True, order=True)
+class ObjectRef:
+    """Names one object of a cluster. ``namespace`` is empty for cluster-scoped kinds."""
+
+    kind: str
+    name: str
+    namespace: str = ""
+    api_version: str = "v1"
+
+    @classmethod
+    def of(cls, obj: dict[str, Any]) -> ObjectRef:
+        """The reference of an object as the API server returns it, or of a manifest."""
+        meta = obj.get("metadata") or {}
+        return cls(
+            kind=obj.get("kind", ""),
+            name=meta.get("name", ""),
+            namespace=meta.get("namespace", ""),
+            api_version=obj.get("apiVersion", "v1"),
+        )
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+
+
+@dataclass(frozen=True)
+class Finding:
+    """The result for one subject. ``rule`` is the promise that was checked, ``seen`` the observed state.
+
+    A failed finding is identified by its check, its object and ``code``, the cause code: ``single-replica``, or with
+    the Kubernetes values that distinguish two findings, ``missing-request:cpu``. A code never changes. ``name`` is the
+    object where ``subject`` has more than that, such as prose or the nodes of pods. ``cause`` is ``seen`` without the
+    details that change from run to run.
+    """
+
+    subject: str
+    verdict: Verdict
+    seen: str
+    rule: str = ""
+    remedy: str = ""
+    name: str = ""
+    cause: str = ""
+    code: str = field(default="", kw_only=True)
+    namespace: str = field(default="", kw_only=True)
+    """The namespace that the finding concerns, where ``name`` or ``subject`` is not ``Kind namespace/name``."""
+    team: str = field(default="", kw_only=True)
+    """The team that owns the object, where it differs from the owner of the namespace."""
+    fix: Fix | None = field(default=None, kw_only=True, compare=False)
+    targets: tuple[str, ...] = field(default=(), kw_only=True)
+    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. Not part of the identity."""
+
+    def as_dict(self) -> dict[str, Any]:
+        return {
+            "subject": self.subject,
+            "verdict": str(self.verdict),
+            "seen": self.seen,
+            "rule": self.rule,
+            "remedy": self.remedy,
+            **({"name": self.name} if self.name else {}),
+            **({"cause": self.cause} if self.cause else {}),
+            **({"code": self.code} if self.code else {}),
+            **({"namespace": self.namespace} if self.namespace else {}),
+            **({"team": self.team} if self.team else {}),
+            **({"targets": list(self.targets)} if self.targets else {}),
+            **({"fix": self.fix.as_dict()} if self.fix else {}),
+        }
+
+
+@dataclass(frozen=True)
+class Run:
+    """A run's identity: stamped on every object that a run creates.
+
+    ``expires`` is in seconds since the epoch. ``id`` and ``owner`` are valid label values. ``secrets`` are the values
+    that this process handed out or planted: no record and no report may show them.
+    """
+
+    id: str
+    owner: str
+    expires: int
+    secrets: set[str] = field(default_factory=set, compare=False, repr=False)
+    secret_values: dict[str, None] = field(default_factory=dict, compare=False, repr=False)
+    """The values of the Secrets that this process sent or read, the most recent last."""
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return {LABEL_RUN: self.id, LABEL_OWNER: self.owner, LABEL_EXPIRES: str(self.expires)}
+
+
+def nonce(prefix: str = "k8sha") -> str:
+    """Returns a unique name: ``prefix`` and ten random characters, valid as a DNS label."""
+    return f"{prefix}-{secrets.token_hex(5)}"

@@ -1,0 +1,112 @@
+"""One line of a record as bytes: its canonical form by RFC 8785, and its hash."""
+
+from __future__ import annotations
+
+import json
+import re
+from hashlib import sha256
+from typing import Any, TypedDict, cast
+
+from pytest_k8sha.core import limits
+from pytest_k8sha.core.safety.json_values import MAX_INT
+
+
+class Line(TypedDict):
+    """One line. ``time`` is UTC, ISO 8601."""
+
+    seq: int
+    time: str
+    kind: str
+    data: dict[str, Any]
+    prev: str
+    hash: str
+
+
+def _number(text: str) -> int | float:
+    """A whole number as it was before it was written: above 2^53 - 1 it was a float, which has no point in RFC 8785."""
+    value = int(text)
+    return value if abs(value) <= MAX_INT else float(text)
+
+
+_FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
+_DECODER = json.JSONDecoder(parse_int=_number)
+_SHAPES, _LARGE_NUMBER = bytes.maketrans(b"123456789,[-", b"000000000:::"), b":" + b"0" * 16
+"""With each digit as 0, and a colon for whatever can stand before a number: one of 16 digits or more."""
+_ENCODER = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, sort_keys=True, separators=(",", ":"), check_circular=False
+)
+_WHOLE_FLOAT, _EXPONENT = re.compile(rb"\.0[,}\]]"), re.compile(rb"e[+-]\d+[,}\]]")
+_ASTRAL = re.compile(rb"[\xf0-\xf4]")
+
+
+def encode(line: Line) -> tuple[bytes, str]:
+    """The line as bytes with its newline, and its hash."""
+    import rfc8785  # here, so that reading a record does not need it
+
+    content: dict[str, Any] = {key: value for key, value in line.items() if key != "hash"}
+    body = rfc8785.dumps(content)
+    digest = sha256(body).hexdigest()
+    tail = _tail(line)
+    return body[: -len(tail)] + f'"hash":"{digest}",'.encode() + tail + b"\n", digest
+
+
+def _tail(line: Line) -> bytes:
+    """The bytes after the data in the canonical form: the keys sort as data, hash, kind, prev, seq, time."""
+    return f'"kind":"{line["kind"]}","prev":"{line["prev"]}","seq":{line["seq"]},"time":"{line["time"]}"}}'.encode()
+
+
+def _decode(raw: bytes) -> Any:
+    """pydantic's parser is three times as fast as that of `json`, but has no hook for large whole numbers."""
+    import pydantic_core
+
+    if _LARGE_NUMBER not in raw.translate(_SHAPES):
+        try:
+            return pydantic_core.from_json(raw)
+        except ValueError:
+            pass  # `json` reads more, such as half a surrogate pair
+    line = _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
+    return None if limits.nested_too_deeply(line) else line
+
+
+def parse(raw: bytes) -> Line | None:
+    """The line in ``raw``; None for anything else."""
+    try:
+        line = _decode(raw)
+    except (ValueError, RecursionError):
+        return None
+    if not isinstance(line, dict) or {key: type(value) for key, value in line.items()} != _FIELD_TYPES:
+        return None
+    return cast("Line", line)
+
+
+def damage(raw: bytes, line: Line) -> str:
+    """Why the bytes of a line do not prove its content; empty when they do."""
+    try:
+        tail = _tail(line)
+        end = f'"hash":"{line["hash"]}",'.encode() + tail
+    except UnicodeEncodeError:
+        tail = end = b"\n"
+    if raw.endswith(b"\r"):
+        return "ends with a carriage return; Git or an editor converted the line ends"
+    if not raw.startswith(b'{"data":') or not raw.endswith(end):
+        return "not in the canonical form; it was edited or written by another program"
+    if sha256(raw[: -len(end)] + tail).hexdigest() != line["hash"]:
+        return "its hash does not match its content; it was edited"
+    return ""
+
+
+def canonical(raw: bytes, line: Line) -> bool:
+    """Whether ``raw`` is the form that RFC 8785 gives the line.
+
+    The much faster encoder of `json` writes the same bytes, except for whole floats, exponents, and the order of keys
+    with characters beyond U+FFFF. It decides only where the line has none of these.
+    """
+    try:
+        unusual = _WHOLE_FLOAT.search(raw) or _EXPONENT.search(raw) or (not raw.isascii() and _ASTRAL.search(raw))
+        if not unusual and _ENCODER.encode(line).encode() == raw:
+            return True
+        import rfc8785
+
+        return rfc8785.dumps(cast("dict[str, Any]", line)) == raw
+    except (ValueError, RecursionError):
+        return False

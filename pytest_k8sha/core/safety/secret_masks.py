@@ -1,0 +1,62 @@
+"""Masks the confidential values of a namespace: those of its Secrets, the arguments of its containers, and the values
+of ConfigMap keys, environment variables and annotations whose name indicates a credential."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.safety.secret_values import values_in
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+LONGEST = 8192
+"""The maximum length of a masked value; a longer one, such as a release of a deployment tool, is not a credential."""
+
+_NAME = re.compile(r"pass|secret|token|credential|auth|key|private|dsn|connection", re.IGNORECASE)
+
+Obj = dict[str, Any]
+
+
+class Masks:
+    """Values that are masked in every line of a diagnosis, besides what `Redactor` knows by its form."""
+
+    def __init__(self) -> None:
+        self._redactor = Redactor()
+
+    def learn(self, secrets: Iterable[Obj], maps: Iterable[Obj], pods: Iterable[Obj]) -> None:
+        """Registers the confidential values in the objects of a namespace."""
+        decoded = (raw.decode("utf-8", "replace") for _, raw in values_in(list(secrets)))
+        for value in (*decoded, *_of_others(maps, pods)):
+            if len(value) <= LONGEST:
+                self._redactor.add(value)
+
+    def text(self, value: str) -> str:
+        return self._redactor.text(value)
+
+
+def _of_others(maps: Iterable[Obj], pods: Iterable[Obj]) -> Iterator[str]:
+    for obj in (*maps, *pods):
+        pairs = [*(obj.get("data") or {}).items(), *(obj["metadata"].get("annotations") or {}).items()]
+        spec = obj.get("spec") or {}
+        for group in ("initContainers", "containers", "ephemeralContainers"):
+            for container in spec.get(group) or []:
+                pairs += [(env["name"], env.get("value") or "") for env in container.get("env") or []]
+                yield from _arguments(container)
+        yield from (str(value) for name, value in pairs if _NAME.search(name))
+
+
+def _arguments(container: Obj) -> Iterator[str]:
+    """The words of a container's arguments, probes and hooks that have a digit or a capital. Events quote probes."""
+    handlers = [value for key, value in container.items() if key.endswith("Probe")]
+    texts = list(container.get("args") or [])
+    for handler in (container, *handlers, *(container.get("lifecycle") or {}).values()):
+        if isinstance(handler, dict):
+            request = handler.get("httpGet") or {}
+            texts += ((handler.get("exec") or handler).get("command") or [])[1:]
+            texts += [header.get("value") for header in request.get("httpHeaders") or []]
+            texts.append(request.get("path", "").partition("?")[2])
+    tokens = re.findall(r"(?:--[\w.-]+=?|-\w)?([^\s=&;:@'\"]*)", " ".join(map(str, texts)))
+    return (token for token in tokens if re.search(r"[\dA-Z]", token) and token[0] not in "/$")

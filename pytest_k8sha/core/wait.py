@@ -1,0 +1,115 @@
+"""Waits with a deadline for a condition or for concurrent jobs. A timeout reports the last observation."""
+
+from __future__ import annotations
+
+import queue
+import threading
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, TypeVar
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.condition_source import expression, operand
+from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from tenacity import RetryCallState
+
+__tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+T = TypeVar("T")
+
+LONGEST = 2000
+"""Characters of a value that a condition compares, such as a log."""
+
+LISTENER: ContextVar[Callable[[str, clock.Deadline], None] | None] = ContextVar("wait_listener", default=None)
+"""Gets the condition and the deadline of a wait of its thread, after each attempt that failed."""
+
+
+def report_wait(condition: str, deadline: clock.Deadline) -> None:
+    """Notifies the `LISTENER` that a wait is still in progress."""
+    if condition and (listener := LISTENER.get()):
+        listener(condition, deadline)
+
+
+def eventually(
+    probe: Callable[[], T],
+    *,
+    what: str = "",
+    timeout: float = 30.0,
+    interval: float = 0.1,
+    growth: float = 1.5,
+    accept: Callable[[T], bool] = bool,
+    describe: Callable[[T], str] = repr,
+) -> T:
+    """Calls ``probe`` until ``accept`` is true for its result, and returns that result.
+
+    A `K8shaError` that is retryable (404, 409, 429, 5xx, no connection) and an ``AssertionError`` count as *not yet*;
+    any other error, 401 and 403 among them, ends the wait at once. ``timeout`` and ``interval`` are seconds; the
+    interval grows by half at each attempt (``growth``; 1 where the moment is measured), up to ten times its start or
+    two seconds, whichever is less, and the server's Retry-After is honoured. Raises `WaitTimeout` with the last
+    observation.
+    """
+    import tenacity
+
+    deadline = clock.Deadline(timeout)
+    longest = max(interval, min(interval * 10, 2.0))
+
+    def not_yet(error: BaseException) -> bool:
+        return isinstance(error, AssertionError) or (isinstance(error, K8shaError) and error.retryable)
+
+    def pause(state: RetryCallState) -> float:
+        error = state.outcome.exception() if state.outcome else None
+        retry_after = getattr(error, "retry_after", None) or 0.0
+        grown: float = interval * growth ** min(state.attempt_number - 1, 20)
+        return min(max(min(grown, longest), retry_after), deadline.left)
+
+    def give_up(state: RetryCallState) -> T:
+        outcome = state.outcome
+        error = outcome.exception() if outcome else None
+        last = str(error or "") or (describe(outcome.result()) if outcome and not error else repr(error))
+        compared = operand(probe) if not (what or error) and describe is repr else ""
+        last = compared[:LONGEST] or last
+        name = what or expression(probe)
+        raise WaitTimeout(name, waited=deadline.spent, attempts=state.attempt_number, last=last) from error
+
+    retrying = tenacity.Retrying(
+        stop=lambda _: deadline.passed,
+        wait=pause,
+        before_sleep=lambda _: report_wait(what, deadline),
+        sleep=clock.pause,
+        retry=tenacity.retry_if_exception(not_yet) | tenacity.retry_if_result(lambda value: not accept(value)),
+        retry_error_callback=give_up,
+    )
+    try:
+        return retrying(probe)
+    except (WaitTimeout, WaitFailed) as error:
+        raise error.with_traceback(None)  # noqa: B904 - the library's frames are noise
+
+
+def at_once(jobs: Mapping[str, Callable[[], T]], timeout: float) -> dict[str, T | Exception]:
+    """Runs all jobs concurrently, and returns the result or the exception of each, by name.
+
+    A job that is not done after ``timeout`` seconds is omitted and keeps running in a daemon thread. It may hang where
+    no timeout applies, such as in a command that waits for the user to log in.
+    """
+    timer = clock.Deadline(timeout)
+    answers: queue.SimpleQueue[tuple[str, T | Exception]] = queue.SimpleQueue()
+
+    def work(name: str, job: Callable[[], T]) -> None:
+        try:
+            answers.put((name, job()))
+        except Exception as error:  # noqa: BLE001 - it must not be lost in a thread
+            answers.put((name, error))
+
+    for name, job in jobs.items():
+        threading.Thread(target=work, args=(name, job), daemon=True, name=f"job-{name}").start()
+    outcomes: dict[str, T | Exception] = {}
+    while len(outcomes) < len(jobs):
+        try:
+            name, answer = answers.get(timeout=max(timer.left, 0.001))
+        except queue.Empty:
+            break
+        outcomes[name] = answer
+    return outcomes

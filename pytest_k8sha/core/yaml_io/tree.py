@@ -1,0 +1,331 @@
+"""Parses YAML into a tree in which every value has its line, column and field path.
+
+Scalars are read as kubectl reads them: YAML 1.1, including ``yes`` and ``off``, but timestamps remain strings.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from dataclasses import dataclass
+from functools import lru_cache
+from sys import intern
+from typing import TYPE_CHECKING, Any
+
+from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
+
+from pytest_k8sha.core import limits
+from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events, parse_with
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+Scalar = str | int | float | bool | None
+Span = tuple[int, int, int, int]
+
+_BOOLS = {
+    **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
+    **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
+}
+_RESOLVED_TAGS = {None, "!", *(f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool", "null"))}
+_NULLS = {"", "~", "null", "Null", "NULL"}
+_INT = re.compile(r"[-+]?(?:0|[1-9][0-9]{0,30})\Z")
+_OTHER_INT = re.compile(r"[-+]?0(?:[xX][0-9a-fA-F]{1,30}|[oO]?[0-7]{1,30}|[bB][01]{1,64})\Z")
+_FLOAT = re.compile(r"[-+]?(?:[0-9]{1,300}(?:\.[0-9]{0,300})?|\.[0-9]{1,300})(?:[eE][-+]?[0-9]{1,4})?\Z")
+_SURROGATE_PAIR = re.compile(r"\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}")
+"""How JSON escapes an emoji. YAML has no such escape."""
+_KEY_IN_FIELD = 320
+"""The characters of a key that a field's name repeats: enough for the longest label key."""
+_new = object.__new__
+
+
+class Node:
+    """A value in a manifest: a mapping of names to nodes, a list of nodes, or a scalar."""
+
+    __slots__ = ("column", "end", "field", "flow", "key", "line", "raw", "style", "value")
+
+    def __init__(
+        self,
+        value: Any,
+        field: str,
+        mark: tuple[int, int],
+        end: tuple[int, int],
+        *,
+        key: Span | None = None,
+        flow: bool = False,
+    ) -> None:
+        self.value: Any = value
+        self.field = field
+        self.line, self.column = mark
+        self.end = end
+        self.key = key
+        self.flow = flow
+        self.raw = ""
+        self.style = ""
+
+    @property
+    def place(self) -> tuple[int, int]:
+        """Line and column of the value, from 1."""
+        return self.line + 1, self.column + 1
+
+    @property
+    def key_place(self) -> tuple[int, int]:
+        """Line and column of the value's key, from 1."""
+        return (self.key[0] + 1, self.key[1] + 1) if self.key else self.place
+
+    @property
+    def name(self) -> str:
+        """The last part of the field's name, such as ``latency``."""
+        return self.field.rpartition(".")[2]
+
+    def get(self, *names: str) -> Node | None:
+        """Returns the node at this path, or None if it is missing or empty."""
+        node: Node | None = self
+        for name in names:
+            if node is None or not isinstance(node.value, dict):
+                return None
+            node = node.value.get(name)
+        return node if node is not None and node.value is not None else None
+
+    def child(self, step: object) -> Node | None:
+        """Returns the value of a key or the item at an index, even if it is empty. None if it is missing."""
+        if isinstance(step, int) and step < len(self.members):
+            return self.members[step]
+        return self.entries.get(str(step))
+
+    def text(self, *names: str) -> str | None:
+        """Returns the string at this path, or None."""
+        node = self.get(*names)
+        return node.value if node is not None and isinstance(node.value, str) else None
+
+    def number(self, *names: str) -> int | None:
+        """Returns the integer at this path, or None."""
+        node = self.get(*names)
+        is_integer = node is not None and isinstance(node.value, int) and not isinstance(node.value, bool)
+        return node.value if is_integer and node is not None else None
+
+    @property
+    def entries(self) -> dict[str, Node]:
+        """The members of a mapping; nothing for any other value."""
+        return self.value if isinstance(self.value, dict) else {}
+
+    @property
+    def members(self) -> list[Node]:
+        """The members of a list; nothing for any other value."""
+        return self.value if isinstance(self.value, list) else []
+
+    @property
+    def texts(self) -> list[str]:
+        """The strings in a list."""
+        return [m.value for m in self.members if isinstance(m.value, str)]
+
+    def plain(self) -> Any:
+        """Returns the value without positions."""
+        if isinstance(self.value, dict):
+            return {name: node.plain() for name, node in self.value.items()}
+        if isinstance(self.value, list):
+            return [node.plain() for node in self.value]
+        return self.value
+
+    def walk(self) -> Iterator[Node]:
+        """This node and every node below it."""
+        yield self
+        below = self.value.values() if isinstance(self.value, dict) else self.members
+        for node in below:
+            yield from node.walk()
+
+    @property
+    def last_line(self) -> int:
+        """The line, from 0, on which the value ends. Trailing comments are not included."""
+        if not self.flow and isinstance(self.value, dict | list) and self.value:
+            below = self.value.values() if isinstance(self.value, dict) else self.value
+            return max((node.last_line for node in below), default=self.line)
+        line, column = self.end
+        ended = line - 1 if column == 0 and line > self.line else line
+        return max(self.line, ended)
+
+
+@dataclass(frozen=True, slots=True)
+class Mistake:
+    """A YAML error. It is ``fatal`` if the rest of the file could not be read."""
+
+    line: int
+    column: int
+    message: str
+    fatal: bool = False
+    field: str = ""
+
+
+@dataclass(slots=True)
+class Document:
+    """One YAML document. It is ``shared`` if it has an anchor, alias or merge key, and is then never edited."""
+
+    root: Node
+    shared: bool = False
+
+
+def parse(text: str) -> tuple[list[Document], list[Mistake]]:
+    """Returns the documents of a text and its YAML errors. Never raises, and no message quotes a value."""
+    if "\\u" in text and text.lstrip().startswith("{"):
+        text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)  # equally long, so columns stay the same
+    builder = _Builder()
+    try:
+        if "&" in text and "*" in text and len(text) < limits.MIB:
+            _check_limits(text)
+        parse_with(builder.build, text)
+    except InvalidYaml as error:
+        builder.mistakes.append(Mistake(error.line, error.column, error.message, fatal=True))
+        return builder.documents, builder.mistakes
+    except MemoryError:
+        del builder  # with the traceback, this frees the memory for the message
+    else:
+        return builder.documents, builder.mistakes
+    return [], [Mistake(0, 0, limits.OUT_OF_MEMORY, fatal=True)]
+
+
+def compose(text: str) -> Node | None:
+    """Returns the root of the first document, or None. Raises `InvalidYaml`."""
+    return next(iter(compose_all(text)), None)
+
+
+def compose_all(text: str) -> list[Node]:
+    """Returns the root of each document. Unlike `parse`, it raises `InvalidYaml` and ignores duplicate keys."""
+    builder = _Builder()
+    parse_with(builder.build, text)
+    return [document.root for document in builder.documents]
+
+
+def _check_limits(text: str) -> None:
+    """Raises `YamlLimitExceeded` before any alias is expanded. Syntax errors are left to the builder."""
+    try:
+        deque(events(text), maxlen=0)
+    except YamlLimitExceeded:
+        raise
+    except InvalidYaml:
+        return
+
+
+class _Builder:
+    """Builds the documents from the parser's events. Those before a syntax error are kept."""
+
+    def __init__(self) -> None:
+        self.documents: list[Document] = []
+        self.mistakes: list[Mistake] = []
+        self._anchors: dict[str, Node] = {}
+        self._merged = False
+        self._events: Iterator[Any] = iter(())
+
+    def build(self, events: Iterator[Any]) -> None:
+        self.documents, self.mistakes, self._events = [], [], events
+        for event in events:
+            if type(event) is DocumentStartEvent:
+                self._anchors, self._merged = {}, False
+                root = self._node(next(events), "", None)
+                self.documents.append(Document(root, shared=self._merged or bool(self._anchors)))
+
+    def _node(self, event: Any, field: str, key: Span | None) -> Node:
+        kind = type(event)
+        if kind is AliasEvent:
+            return _copy(self._anchors[event.anchor], field, key)
+        node = _new(Node)  # this runs for each value, and __init__ is slower
+        start = event.start_mark
+        node.field, node.key, node.line, node.column = field, key, start.line, start.column
+        if event.anchor is not None:
+            self._anchors[event.anchor] = node
+        if kind is ScalarEvent:
+            end, raw, style = event.end_mark, event.value, event.style or ""
+            node.end, node.flow, node.raw, node.style = (end.line, end.column), False, raw, style
+            node.value = raw if style or event.tag not in _RESOLVED_TAGS else _cached_scalar(raw)
+            return node
+        node.raw = node.style = ""
+        node.flow = bool(event.flow_style)
+        end = self._mapping(node) if kind is MappingStartEvent else self._sequence(node)
+        node.end = end.line, end.column
+        return node
+
+    def _sequence(self, node: Node) -> Any:
+        """Reads the members, and returns the mark of the end."""
+        members: list[Node] = []
+        node.value = members
+        while type(event := next(self._events)) is not SequenceEndEvent:
+            members.append(self._node(event, f"{node.field}[{len(members)}]", None))
+        return event.end_mark
+
+    def _mapping(self, node: Node) -> Any:
+        """Reads the entries, and returns the mark of the end."""
+        entries: dict[str, Node] = {}
+        node.value = entries
+        merged: list[Node] = []
+        name: str | None
+        events, prefix = self._events, f"{node.field}." if node.field else ""
+        while type(event := next(events)) is not MappingEndEvent:
+            start, end = event.start_mark, event.end_mark
+            key = start.line, start.column, end.line, end.column
+            if type(event) is ScalarEvent and event.anchor is None:
+                name = intern(event.value)
+            elif (name := self._key(event, node)) is None:
+                self._node(next(events), prefix, key)
+                continue
+            value = self._node(next(events), prefix + name[:_KEY_IN_FIELD], key)
+            if name == "<<" and not getattr(event, "style", None):
+                self._merged = True
+                merged += value.members or [value]
+                continue
+            if name in entries:
+                first = entries[name].key_place[0]
+                message = f"the key {name!r} is given twice (first on line {first}); only one of the two is used"
+                self.mistakes.append(Mistake(*value.key_place, message, field=value.field))
+            entries[name] = value
+        for source in merged:
+            for name, value in source.entries.items():
+                if name not in entries:
+                    entries[name] = _copy(value, prefix + name[:_KEY_IN_FIELD], value.key)
+        return event.end_mark
+
+    def _key(self, event: Any, parent: Node) -> str | None:
+        """A key that is an alias, has an anchor, or is not a scalar; None for the last."""
+        key = self._node(event, parent.field, None)
+        if not isinstance(key.value, dict | list):
+            return key.raw
+        start = event.start_mark
+        self.mistakes.append(Mistake(start.line + 1, start.column + 1, "a key must be a string", field=parent.field))
+        return None
+
+
+def _copy(node: Node, field: str, key: Span | None) -> Node:
+    """An anchored node as the value of another field. It keeps the positions of the anchor."""
+    copy = Node(node.value, field, (node.line, node.column), node.end, key=key, flow=node.flow)
+    copy.raw, copy.style = node.raw, node.style
+    if isinstance(node.value, dict):
+        prefix = f"{field}." if field else ""
+        copy.value = {name: _copy(n, prefix + name[:_KEY_IN_FIELD], n.key) for name, n in node.value.items()}
+    elif isinstance(node.value, list):
+        copy.value = [_copy(member, f"{field}[{index}]", None) for index, member in enumerate(node.value)]
+    return copy
+
+
+def scalar(raw: str) -> Scalar:
+    """The value of a scalar without quotes."""
+    if raw in _NULLS:
+        return None
+    if raw in _BOOLS:
+        return _BOOLS[raw]
+    first = raw[0]
+    if first.isdigit() or first in "+-.":
+        if _INT.match(raw):
+            return int(raw)
+        if _OTHER_INT.match(raw):
+            return _other_int(raw)
+        if _FLOAT.match(raw):
+            return float(raw)
+    return raw
+
+
+_cached_scalar = lru_cache(maxsize=1024)(scalar)
+
+
+def _other_int(raw: str) -> int:
+    body = raw.lstrip("+-")
+    prefixed = body[1:2].lower() in {"x", "b", "o"}
+    number = int(body, 0) if prefixed else int(body, 8)
+    return -number if raw.startswith("-") else number

@@ -1,0 +1,185 @@
+"""Builds Python values from YAML events, with the line of every key. It keeps no tree of nodes, which would need about
+five times the memory."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any, Literal
+
+import yaml
+from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
+
+from pytest_k8sha.core.yaml_io.parser import QUOTE_IT, InvalidYaml
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+Scalars = Literal["kubernetes", "unambiguous", "text"]
+"""How scalars without quotes are read. Dates, ``12:30`` and ``=`` are always strings, and null is always null.
+
+- ``kubernetes``: YAML 1.1, in which ``no`` is false and ``0644`` is octal.
+- ``unambiguous``: ``no``, ``true``, ``007`` and ``1.30`` stay strings, which the schema converts to the field's type.
+- ``text``: all are strings, as Go reads them into string fields.
+"""
+
+_TAG = "tag:yaml.org,2002:"
+_MERGE = object()
+_LONGEST_NUMBER = 400
+_OCTAL = re.compile(r"0o[0-7]+")
+"""The form of YAML 1.2, which kubectl reads as well. PyYAML converts it, but does not recognise it."""
+
+
+class Lines(dict[int, dict[Any, int]]):
+    """The line of each key, by the ``id`` of its mapping.
+
+    The two lists have the container, the key or index, and the text in the file for each boolean and for each number
+    that Python would print differently (see `pytest_k8sha.core.yaml_io.spelling`).
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.values_as_written: list[tuple[Any, Any, str]] = []
+        self.keys_as_written: list[tuple[Any, Any, str]] = []
+
+
+class Builder:
+    """``documents`` has those before the first error. ``duplicates`` has each repeated key with its line and the line
+    of its first use."""
+
+    def __init__(self, scalars: Scalars = "kubernetes") -> None:
+        self._scalars = scalars
+        self._constructor: Any = yaml.SafeLoader("")
+        self._plain: dict[str, Any] = {}
+        self._anchors: dict[str, Any] = {}
+        self._anchored_scalars: dict[str, Any] = {}
+        self._written: dict[tuple[int, Any], str] = {}
+        self._kept: list[Any] = []  # replaced and merged mappings, so that no other mapping gets their id
+        self.documents: list[Any] = []
+        self.lines = Lines()
+        self.duplicates: list[tuple[Any, int, int]] = []
+
+    def build(self, events: Iterator[Any]) -> list[Any]:
+        """The documents. Raises `InvalidYaml`."""
+        self.documents, self.lines, self.duplicates = [], Lines(), []
+        self._written.clear()
+        for event in events:
+            if type(event) is DocumentStartEvent:
+                self.documents.append(self._value(next(events), events))
+        return self.documents
+
+    def _value(self, event: Any, events: Iterator[Any], *, key: bool = False) -> Any:
+        kind = type(event)
+        if kind is ScalarEvent:
+            if key and event.value == "<<" and event.implicit[0]:
+                return _MERGE
+            scalar = self._scalar(event)
+            if event.anchor is not None:
+                self._anchors[event.anchor], self._anchored_scalars[event.anchor] = scalar, event
+            return scalar
+        if kind is AliasEvent:
+            return self._anchors[event.anchor]
+        is_mapping = kind is MappingStartEvent
+        if event.tag not in {None, "!", _TAG + ("map" if is_mapping else "seq")}:
+            raise _unsupported_tag(event)
+        value: Any = {} if is_mapping else []
+        if event.anchor is not None:
+            self._anchors[event.anchor] = value
+        if is_mapping:
+            self._fill(value, events)
+        else:
+            while type(item := next(events)) is not SequenceEndEvent:
+                value.append(self._value(item, events))
+                self._note_spelling(value, len(value) - 1, item)
+        return value
+
+    def _note_spelling(self, container: Any, key: Any, event: Any) -> None:
+        if isinstance(container[key], int | float):
+            event = self._anchored_scalars[str(event.anchor)] if type(event) is AliasEvent else event
+            if _is_ambiguous(container[key], event):
+                self._written[id(container), key] = event.value
+                self.lines.values_as_written.append((container, key, event.value))
+
+    def _merge(self, mapping: dict[Any, Any], sources: list[dict[Any, Any]]) -> None:
+        """The mapping's own keys win over merged ones, and an earlier source over a later one."""
+        explicit = dict(mapping)
+        mapping.clear()
+        origins = {key: source for source in reversed(sources) for key in source}
+        for key, source in origins.items():
+            mapping[key] = source[key]
+            if key not in explicit and (text := self._written.get((id(source), key))):
+                self._written[id(mapping), key] = text
+                self.lines.values_as_written.append((mapping, key, text))
+        mapping |= explicit
+
+    def _fill(self, mapping: dict[Any, Any], events: Iterator[Any]) -> None:
+        lines: dict[Any, int] = {}
+        merged: list[Any] = []
+        while type(event := next(events)) is not MappingEndEvent:
+            key = self._value(event, events, key=True)
+            if isinstance(key, dict | list):
+                problem = "found unhashable key: a mapping or a list is used as a key; is this a template?"
+                raise InvalidYaml(problem, event.start_mark)
+            value = self._value(value_event := next(events), events)
+            if key is _MERGE:
+                self._kept.append(value)
+                merged += value if isinstance(value, list) else [value]
+                if not all(isinstance(source, dict) for source in (value if isinstance(value, list) else [value])):
+                    raise InvalidYaml("expected a mapping or list of mappings for merging", event.start_mark)
+                continue
+            line = event.start_mark.line + 1
+            if key in lines:
+                self.duplicates.append((key, line, lines[key]))
+                self._kept.append(mapping[key])
+            if _is_ambiguous(key, event):
+                self.lines.keys_as_written.append((mapping, key, event.value))
+            lines.setdefault(key, line)
+            mapping[key] = value
+            self._note_spelling(mapping, key, value_event)
+        if merged:
+            self._merge(mapping, merged)
+        self.lines[id(mapping)] = lines
+
+    def _scalar(self, event: Any) -> Any:
+        text = event.value
+        if event.tag not in {None, "!"}:
+            return self._convert(event.tag.removeprefix(_TAG), event)
+        if not event.implicit[0] or len(text) > _LONGEST_NUMBER:
+            return text
+        if text not in self._plain:
+            self._plain[text] = self._resolve(event)
+        return self._plain[text]
+
+    def _resolve(self, event: Any) -> Any:
+        text = event.value
+        name = self._constructor.resolve(yaml.ScalarNode, text, (True, False)).removeprefix(_TAG)
+        name = "int" if _OCTAL.fullmatch(text) else name
+        if name == "null":
+            return None
+        if name not in {"bool", "int", "float"} or self._scalars == "text":
+            return text
+        try:
+            value = self._convert(name, event)
+        except InvalidYaml:  # such as 0x_
+            return text
+        return text if self._scalars == "unambiguous" and _is_ambiguous(value, event) else value
+
+    def _convert(self, name: str, event: Any) -> Any:
+        if name in {"str", "timestamp", "value"} or (name in {"int", "float"} and ":" in event.value):
+            return event.value
+        if name not in {"null", "bool", "int", "float"}:
+            raise _unsupported_tag(event)
+        try:
+            node = yaml.ScalarNode(_TAG + name, event.value[:_LONGEST_NUMBER])
+            return self._constructor.yaml_constructors[node.tag](self._constructor, node)
+        except (ValueError, LookupError):
+            raise InvalidYaml(f"the value does not match its tag !!{name}", event.start_mark) from None
+
+
+def _is_ambiguous(value: Any, event: Any) -> bool:
+    if not isinstance(value, int | float) or type(event) is not ScalarEvent or event.tag is not None:
+        return False
+    return isinstance(value, bool) or str(value) != event.value
+
+
+def _unsupported_tag(event: Any) -> InvalidYaml:
+    return InvalidYaml(f"found an unsupported tag (a value that begins with !); {QUOTE_IT}", event.start_mark)

@@ -1,0 +1,1 @@
+"""Failover between clusters, databases, backups and business continuity."""

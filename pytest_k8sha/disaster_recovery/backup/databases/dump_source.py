@@ -1,0 +1,63 @@
+"""Finds the database that a backup job dumps."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+    from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
+
+
+def candidates(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> list[DumpRestore]:
+    """Returns the databases of the plan's namespace that the dump may come from, and that support a trial restore."""
+    return [
+        database
+        for database in operators.discover(cluster, [plan.namespace], declared)
+        if isinstance(database, DumpRestore)
+        and plan.system in {"", database.name, _full_name(database)}
+        and database.is_dump_source()
+    ]
+
+
+def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Object) -> DumpRestore:
+    """Returns the only database, or the only one of the product that the job's containers mention. Raises
+    `Inconclusive` if that does not decide."""
+    spec = job_pod_spec(cronjob)
+    containers = [*spec["containers"], *(spec.get("initContainers") or [])]
+    text = json.dumps([[container.get(key) for key in ("image", "command", "args")] for container in containers])
+    mentioned = [database for database in databases if re.search(_keywords(database), text, re.IGNORECASE)]
+    for choice in (databases, mentioned):
+        if len(choice) == 1:
+            return choice[0]
+    names = ", ".join(map(_full_name, databases)) or "none"
+    raise Inconclusive(
+        f"one {operators.engines()} is expected in {plan.namespace}; found: {names}",
+        remedy="name it as `system` of the application in the restore plan",
+    )
+
+
+def job_pod_spec(cronjob: Object) -> Object:
+    """Returns the spec of the pods of a CronJob."""
+    spec: Object = cronjob["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    return spec
+
+
+def _full_name(database: DumpRestore) -> str:
+    shard = database.shard if isinstance(database, PodDatabase) else ""
+    return f"{database.name}/{shard}" if shard else database.name
+
+
+def _keywords(database: DumpRestore) -> str:
+    return database.engine.keywords if isinstance(database, PodDatabase) else re.escape(str(database).split()[0])

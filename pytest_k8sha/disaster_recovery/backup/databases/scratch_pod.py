@@ -1,0 +1,266 @@
+"""Runs the pod that a dump is restored in: copies the dump into it, unpacks it, and runs the product's scripts."""
+
+from __future__ import annotations
+
+import re
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.execute import execute, upload
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.disaster_recovery.backup.databases import scratch_manifest, unpack
+from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import INCOMPLETE, UNSUPPORTED
+from pytest_k8sha.disaster_recovery.backup.databases.dump_source import job_pod_spec
+from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_manifest import FILES, SERVER, claim_of
+from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME, temporary_object
+from pytest_k8sha.disaster_recovery.databases.client_session import COMMAND_NOT_FOUND
+from pytest_k8sha.disaster_recovery.databases.engine import Server
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.execute import Executed
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, StoredDumpRestore
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump, DumpBucket
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
+
+START_TIMEOUT = 300.0
+MAX_OUTPUT = 4 << 20
+"""The bytes of a script's output that are read. A failed restore can print a line for each row."""
+LISTED_ERRORS = 3
+KILLED = 137
+MORE_RESOURCES = "raise `scratch_memory` or `scratch_storage` of the application in the restore plan"
+
+_RUN = f"""
+cd {HOME} || exit
+export HOME={HOME} TMPDIR={HOME} DUMP={HOME}/dump DATABASE="$2"
+script=$1 log=$3.out
+shift 3
+(while sleep 20 > /dev/null 2>&1; do echo >&2; done) > /dev/null &
+sh -c "$script" sh "$@" > "$log" 2>&1 < /dev/null
+code=$?
+kill $!
+head -c {MAX_OUTPUT} "$log"
+! grep -qs '^oom_kill [1-9]' /sys/fs/cgroup/memory.events /sys/fs/cgroup/memory/memory.oom_control || exit {KILLED}
+exit $code
+"""
+"""Runs a script with its output in a file, so that a server that it starts does not keep the connection open. The empty
+lines keep a load balancer from closing it. A server that was killed for its memory says nothing about the dump."""
+
+_LIST = f"""
+date +%s
+cd {DUMPS} && find . -name lost+found -prune -o -type f -exec stat -c '%Y %s %n' {{}} +
+"""
+_COPY = f"""
+if [ -f "{DUMPS}/$1" ]; then cat "{DUMPS}/$1" > dump; exit; fi
+mkdir dump || exit
+for entry in "{DUMPS}/$1"/*; do [ "${{entry##*/}}" = lost+found ] || cp -R "$entry" dump/ || exit; done
+"""
+_RECEIVE = f'cd {HOME} && mkdir -p "$(dirname "$1")" && head -c "$2" > "$1" && wc -c < "$1"'
+_OWNERS = """
+for folder in /proc/[0-9]*; do read -r name < $folder/comm && stat -c "%u %g $name" $folder; done 2> /dev/null; true
+"""
+
+
+class BadDump(Inconclusive):
+    """The dump cannot be restored. The message continues a sentence about it, and ``code`` is the cause code."""
+
+    def __init__(self, problem: str, code: str) -> None:
+        super().__init__(problem)
+        self.problem, self.code = problem, code
+
+
+@dataclass
+class ScratchPod:
+    """A running pod. Its methods raise `BadDump`, and another `K8shaError` if nothing is known about the dump."""
+
+    server: Server
+    scripts: DumpScripts
+    plan: ApplicationPlan
+    deadline: clock.Deadline
+
+    def files(self) -> tuple[list[StoredFile], float]:
+        """Returns the files of the claim, and the current time on the pod's clock."""
+        server, command = self.server, ["sh", "-c", _LIST]
+        done = execute(server.cluster.client, server.pod, server.namespace, command, container=FILES, timeout=120)
+        if done.code:
+            raise Inconclusive(
+                f"the claim {self.plan.claim} cannot be read: {done.stderr.strip()[-300:]}",
+                remedy="if a program is missing, set `image` of the application in the restore plan",
+            )
+        now, *lines = done.stdout.splitlines()
+        matches = [re.fullmatch(r"(\d+) (\d+) \./(.+)", line) for line in lines]
+        return [StoredFile(match[3], int(match[2]), int(match[1])) for match in matches if match], float(now)
+
+    def copy(self, dump: Dump) -> None:
+        """Copies a dump from the claim."""
+        done = self._run(FILES, "copy", _COPY, dump.path)
+        if done.code:
+            raise Inconclusive(f"{dump} cannot be copied from the claim: {done.stdout.strip()[-300:]}")
+
+    def download(self, dump: Dump, bucket: DumpBucket) -> None:
+        """Streams a dump from a bucket through this machine, so that the pod needs no credentials and no network."""
+        server = self.server
+        for file in dump.files:
+            path = f"dump/{file.path.removeprefix(dump.path).lstrip('/')}".rstrip("/")
+            if ".." in path.split("/"):
+                raise Inconclusive(f"the key {file.path} is not a valid path")
+            command, chunks = ["sh", "-c", _RECEIVE, "sh", path, str(file.size)], bucket.read(file)
+            client, timeout = server.cluster.client, self._time_left()
+            done = upload(client, server.pod, server.namespace, command, chunks, container=FILES, timeout=timeout)
+            if done.code or done.stdout.strip() != str(file.size):
+                raise Inconclusive(f"{file.path} did not reach {server} completely: {done.stderr.strip()[-300:]}")
+
+    def inspect(self) -> dict[str, str]:
+        """Unpacks the dump and verifies that it is complete. Returns what `DumpScripts.inspect` printed, by key."""
+        raise_for_unpacking(self._run(FILES, "unpack", unpack.UNPACK))
+        done = self._run(SERVER, "inspect", self.scripts.inspect)
+        if done.code == INCOMPLETE:
+            raise BadDump("is truncated or damaged: its end marker or checksum is missing or wrong", "dump-truncated")
+        if done.code == UNSUPPORTED:
+            raise Inconclusive(
+                "it is not a dump in a supported format; encrypted dumps are not supported",
+                remedy="select the dumps with `file` or `prefix` of the application in the restore plan; for a tar "
+                "archive, set `image` to one that has tar",
+            )
+        if done.code:
+            raise Inconclusive(f"it could not be inspected in {self.server} (exit code {done.code})")
+        facts = dict(re.findall(r"^(taken|database)=(.+)$", done.stdout, re.MULTILINE))
+        if "database" in facts:
+            self.plan = self.plan.model_copy(update={"database": facts["database"], "all_databases": False})
+        return facts
+
+    def start(self) -> None:
+        """Starts the empty server. Its output cannot quote the dump yet."""
+        done = self._run(SERVER, "start", self.scripts.start)
+        if done.code:
+            raise Inconclusive(f"no server could be started for the dump: {done.stdout.strip()[-500:]}")
+
+    def load(self) -> tuple[str, int]:
+        """Loads the dump. Returns what `load_errors` returns."""
+        return load_errors(self._run(SERVER, "load", self.scripts.load), self.scripts)
+
+    def _time_left(self) -> float:
+        return max(self.deadline.left, 1.0)
+
+    def _run(self, container: str, step: str, script: str, *arguments: str) -> Executed:
+        server, command = self.server, ["sh", "-c", _RUN, "sh", script, self.plan.only_database, step, *arguments]
+        client, timeout = server.cluster.client, self._time_left()
+        done = execute(client, server.pod, server.namespace, command, container=container, timeout=timeout)
+        if done.code == KILLED:
+            raise Inconclusive(f"the step `{step}` was killed in {server}", remedy=MORE_RESOURCES)
+        if done.code == COMMAND_NOT_FOUND:
+            missing = re.findall(r"^sh: (?:\w+:? )*?([\w.-]+): (?:command )?not found$", done.stdout, re.MULTILINE)
+            raise Inconclusive(f"the image lacks a program for the step `{step}`: {', '.join(missing) or 'unknown'}")
+        return done
+
+
+def raise_for_unpacking(done: Executed) -> None:
+    """Raises `BadDump` or `Inconclusive` unless `unpack.UNPACK` succeeded."""
+    name = done.stdout.strip().rpartition("\n")[2]
+    if done.code == unpack.EMPTY:
+        raise BadDump("is empty once it is unpacked", "dump-empty")
+    if done.code == unpack.DAMAGED:
+        raise BadDump(f"is truncated or damaged: {name} cannot unpack it to its end", "dump-truncated")
+    if done.code == unpack.NO_PROGRAM:
+        remedy = "set `image` of the application in the restore plan to one that has it"
+        raise Inconclusive(f"the image has no {name} to unpack it with", remedy=remedy)
+    if done.code:
+        problem = "the disk is full" if done.code == unpack.NO_SPACE else f"exit code {done.code}"
+        raise Inconclusive(f"it could not be unpacked: {problem}")
+
+
+def load_errors(done: Executed, scripts: DumpScripts) -> tuple[str, int]:
+    """Returns the errors of a restore without the data that they quote, and the number of harmless errors.
+
+    Raises `Inconclusive` if the scratch server ran out of disk space, or lacks an extension of the source.
+    """
+    if "No space left on device" in done.stdout:
+        raise Inconclusive("the node of the scratch server ran out of disk space")
+    if scripts.missing_extension and (missing := re.findall(scripts.missing_extension, done.stdout)):
+        raise Inconclusive(
+            f"the scratch server cannot load the extension {', '.join(sorted(set(missing)))}, which the source has",
+            remedy="put the extension and its libraries into the database's image, or restore this dump by hand",
+        )
+    matches = [match for line in done.stdout.splitlines() if (match := re.search(scripts.error, line))]
+    harmful = [match for match in matches if not (scripts.harmless and re.search(scripts.harmless, match.string))]
+    errors = [" ".join(filter(None, match.groups()))[:120] or "an error" for match in harmful[:LISTED_ERRORS]]
+    if harmful[LISTED_ERRORS:]:
+        errors.append(f"{len(harmful) - LISTED_ERRORS} more")
+    if done.code:
+        errors.append(f"exit code {done.code}")
+    if not errors and len(done.stdout.encode()) >= MAX_OUTPUT:
+        raise Inconclusive(f"the restore printed more than {MAX_OUTPUT >> 20} MiB, so its errors could not all be read")
+    return "; ".join(errors), len(matches) - len(harmful)
+
+
+@contextmanager
+def running(
+    cluster: Cluster, database: StoredDumpRestore, source: Object, plan: ApplicationPlan, claim: str, timeout: float
+) -> Iterator[ScratchPod]:
+    """Runs the pod during the block, with the image of the member ``source``, and with ``claim`` unless it is empty.
+    ``timeout`` limits the whole restore."""
+    name, namespace, deadline = nonce("k8sha-scratch"), plan.namespace, clock.Deadline(timeout)
+    member = Server(cluster, namespace, name_of(source), database.container(name_of(source)))
+    scripts = database.dump_scripts(member.pod)
+    programs = scripts.programs or (database.engine.programs if isinstance(database, PodDatabase) else ())
+    manifest = scratch_manifest.pod(
+        name,
+        plan,
+        source["spec"],
+        member.container,
+        user=_server_user(member, programs),
+        job=job_pod_spec(cluster.resource("batch/v1", "CronJob").get(plan.cronjob, namespace)) if claim else None,
+        claim=claim,
+        node=_attached_node(cluster, namespace, claim) if claim else "",
+    )
+    policies = cluster.resource("networking.k8s.io/v1", "NetworkPolicy")
+    with (
+        temporary_object(policies, scratch_manifest.network_policy(name), namespace),
+        helper_pods.created(cluster, [manifest], namespace) as pods,
+    ):
+        helper_pods.wait_for(cluster, pods, what=f"pod {namespace}/{name} is ready", timeout=START_TIMEOUT)
+        try:
+            yield ScratchPod(Server(cluster, namespace, name, SERVER), scripts, plan, deadline)
+        except K8shaError as error:
+            raise_if_lost(helper_pods.surviving(cluster, pods[0]), error)
+            raise
+
+
+def raise_if_lost(pod: Object | None, cause: Exception | None = None) -> None:
+    """Raises `Inconclusive` if the scratch pod was deleted, evicted or killed, which also looks like a bad dump."""
+    if pod is None:
+        raise Inconclusive("the scratch pod was deleted during the restore") from cause
+    statuses = value_at(pod, "status.containerStatuses") or []
+    reasons = [value_at(pod, "status.message"), *(value_at(status, "state.terminated.reason") for status in statuses)]
+    if reason := next(filter(None, reasons), ""):
+        raise Inconclusive(f"the scratch pod was stopped: {reason}", remedy=MORE_RESOURCES) from cause
+
+
+def _server_user(member: Server, programs: Collection[str]) -> tuple[int, int] | None:
+    """Returns the user and group of the server process, or None if it cannot be seen."""
+    client, command = member.cluster.client, ["sh", "-c", _OWNERS]
+    done = execute(client, member.pod, member.namespace, command, container=member.container, timeout=60)
+    processes = re.findall(r"^(\d+) (\d+) (.+)$", done.stdout, re.MULTILINE)
+    return max(((int(user), int(group)) for user, group, name in processes if name in programs), default=None)
+
+
+def _attached_node(cluster: Cluster, namespace: str, claim: str) -> str:
+    """Returns the node that a ReadWriteOnce claim is in use on, or an empty string if any node may mount it."""
+    modes = cluster.resource("v1", "PersistentVolumeClaim").get(claim, namespace)["spec"].get("accessModes") or []
+    if {"ReadWriteMany", "ReadOnlyMany"} & set(modes):
+        return ""
+    for pod in cluster.resource("v1", "Pod").list(namespace):
+        if value_at(pod, "status.phase") == "Running" and claim in map(claim_of, pod["spec"].get("volumes") or []):
+            return str(pod["spec"]["nodeName"])
+    return ""

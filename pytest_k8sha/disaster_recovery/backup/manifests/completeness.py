@@ -1,0 +1,125 @@
+"""Compares the expected objects with the actual ones, and puts each object into one of six classes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import normalize
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.rules.judge import Judge
+
+Object = dict[str, Any]
+
+
+class Class(StrEnum):
+    """The state of an object after the restore. *missing*, *different* and *unknown* are failures."""
+
+    EQUAL = "restored-equal"
+    DIFFERENT = "restored-different"
+    MISSING = "missing"
+    SKIPPED = "skipped-by-rule"
+    EXTRA = "extra"
+    UNKNOWN = "unknown"
+
+
+FAILING = (Class.DIFFERENT, Class.MISSING, Class.UNKNOWN)
+
+
+@dataclass
+class Completeness:
+    """The class of each object, with details. ``orphans`` lost their owner references."""
+
+    classes: dict[Key, tuple[Class, str]] = field(default_factory=dict)
+    orphans: list[Key] = field(default_factory=list)
+
+    @property
+    def counts(self) -> Counter[Class]:
+        return Counter(class_ for class_, _ in self.classes.values())
+
+    @property
+    def complete(self) -> bool:
+        return not any(self.counts[class_] for class_ in FAILING)
+
+    def doubt(self, unanswered: Mapping[Key, str]) -> None:
+        """Marks mismatching objects as unknown if their restore request got no response, since the backup may be
+        valid."""
+        for key, reason in unanswered.items():
+            if self.classes[key][0] in FAILING:
+                self.classes[key] = (Class.UNKNOWN, f"its restore request got no response: {reason}")
+
+    def of(self, selected: Class) -> dict[Key, str]:
+        return {key: reason for key, (class_, reason) in sorted(self.classes.items()) if class_ is selected}
+
+
+def compare(
+    expected: Mapping[Key, Object], actual: Mapping[Key, Object], unlisted: Mapping[str, str] | None = None
+) -> Completeness:
+    """Classifies the objects. ``unlisted`` holds the kinds that could not be read (``Kind.group``, or ``*.group`` for a
+    whole group), with the reason. Missing objects of those kinds are unknown."""
+    completeness = Completeness()
+    for key, obj in expected.items():
+        rule = normalize.skipped(obj)
+        other = actual.get(key)
+        if rule:
+            completeness.classes[key] = (Class.SKIPPED, rule)
+        elif other is None:
+            silent = unlisted or {}
+            reason = silent.get(f"{key.kind}.{key.group}") or silent.get(f"*.{key.group}", "")
+            completeness.classes[key] = (
+                (Class.UNKNOWN, f"it could not be read: {reason}") if reason else (Class.MISSING, "not found")
+            )
+        else:
+            completeness.classes[key] = _classify(obj, other)
+            if (obj.get("metadata") or {}).get("ownerReferences") and not other["metadata"].get("ownerReferences"):
+                completeness.orphans.append(key)
+    for key, obj in actual.items():
+        if key not in expected and not normalize.skipped(obj):
+            completeness.classes[key] = (Class.EXTRA, "it has no counterpart in the backup")
+    return completeness
+
+
+def _classify(expected: Object, actual: Object) -> tuple[Class, str]:
+    paths = normalize.differences(normalize.normal(_in_version(expected, actual)), normalize.normal(actual))
+    if not paths:
+        return Class.EQUAL, ""
+    rest = f" and {len(paths) - 3} more" if len(paths) > 3 else ""
+    return Class.DIFFERENT, f"{', '.join(paths[:3])}{rest}"
+
+
+def _in_version(expected: Object, actual: Object) -> Object:
+    """Ignores the API version, which depends on how the object was read and not on the object."""
+    return {**expected, "apiVersion": actual.get("apiVersion", expected.get("apiVersion"))}
+
+
+def report(
+    judge: Judge, completeness: Completeness, *, extra_allowed: bool, remedy: str = "", remedy_of_different: str = ""
+) -> None:
+    """Adds a finding for every object, and the counts, to the report. With ``remedy_of_different``, the backup itself
+    is compared, without a restore."""
+    for key, (class_, reason) in sorted(completeness.classes.items()):
+        if class_ in FAILING or (class_ is Class.EXTRA and not extra_allowed):
+            if class_ is Class.UNKNOWN:
+                judge.unsure(key, f"{class_}: {reason}")
+            elif class_ is Class.DIFFERENT and remedy_of_different:
+                judge.bad(
+                    key, seen=f"the backup differs in {reason}", remedy=remedy_of_different, code="differs-from-backup"
+                )
+            else:
+                code = {Class.DIFFERENT: "differs-from-backup", Class.EXTRA: "extra-object"}.get(
+                    class_, "missing-object"
+                )
+                judge.bad(key, seen=f"{class_}: {reason}", remedy=remedy, code=code)
+        elif class_ is Class.EQUAL:
+            judge.ok(key, str(class_))
+        else:
+            judge.skip(key, f"{class_}: {reason}")
+    judge.table("completeness", [{"class": str(class_), "objects": completeness.counts[class_]} for class_ in Class])
+    if completeness.orphans:
+        judge.measure("objects that lost their owners", len(completeness.orphans), "objects")

@@ -1,0 +1,206 @@
+"""Restores a manifest backup into a cluster that k8sha created, with server-side apply in dependency order."""
+
+from __future__ import annotations
+
+import copy
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import groupby
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.clusters.kube.manifests import ORDER
+from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import AT_ONCE, Backup, Key, inventory
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+Object = dict[str, Any]
+
+FIELD_MANAGER = "pytest-k8sha-restore"
+_LAST = ("apiregistration.k8s.io", "admissionregistration.k8s.io")
+"""API groups whose objects serve or admit other objects. They are restored last: a new cluster has no pod that serves a
+webhook yet, and a policy may be newer than the objects that it would reject."""
+_ESTABLISHED_TIMEOUT = 60.0
+_RETRY_TIMEOUT = 15.0
+UNKNOWN_FIELD = "failed to create typed patch object"
+"""The message of server-side apply for an unknown field (``structured-merge-diff``). It comes with status 500."""
+
+_SERVER_FIELDS = (
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "selfLink",
+    "managedFields",
+    "ownerReferences",
+)
+"""The ``metadata`` fields that are removed before an object is applied."""
+
+
+@dataclass
+class Restored:
+    """``refused`` holds the server's message for each rejected object. ``unanswered`` holds the reason for each unknown
+    result: the server was busy, the connection failed, or a dependency got no response."""
+
+    applied: int = 0
+    refused: dict[Key, str] = field(default_factory=dict)
+    unanswered: dict[Key, str] = field(default_factory=dict)
+
+    def put(self, key: Key, error: K8shaError | None) -> None:
+        """Records whether an object was restored."""
+        if error is None:
+            self.applied += 1
+            return
+        last = error.__cause__ if isinstance(error, WaitTimeout) else error
+        status = last.status if isinstance(last, ApiError) else 0
+        if isinstance(last, NotEvaluated) or status == 404:
+            refused = not self.unanswered  # an unanswered request may explain the missing kind or namespace
+        else:
+            refused = (400 <= status < 500 and status not in {401, 429}) or UNKNOWN_FIELD in str(last)
+        (self.refused if refused else self.unanswered)[key] = str(error)
+
+
+def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Restored:
+    """Applies every object that is not excluded by a rule, in dependency order.
+
+    Raises `UsageError`, before changing anything, if k8sha did not create the cluster, if its impact ceiling is below
+    *disrupt*, if the rules exclude every object, or, without ``overwrite``, if it already has an object of the backup.
+    """
+    _may(cluster)
+    restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
+    if not restorable:
+        left = "; ".join(f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3])
+        raise UsageError(
+            f"the backup {backup.path.name} contains no restorable objects ({left})",
+            remedy="back up the objects that users created, with `k8sha backup manifests`",
+        )
+    if not overwrite:
+        current, _ = inventory(cluster)
+        # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
+        present = sorted(key for key in restorable if key in current and not normalize.skipped(current[key]))
+        if present:
+            raise UsageError(
+                f"the cluster {cluster.name} already holds {len(present)} objects of the backup, such as {present[0]}",
+                remedy="restore into a new cluster, or allow changes to existing objects (--overwrite)",
+            )
+    restored = Restored()
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        for _, group in groupby(in_order(restorable), key=lambda item: _rank(item[0])):
+            batch = list(group)
+            for key, error in pool.map(lambda item: _apply(cluster, *item), batch):
+                restored.put(key, error)
+            failed = {*restored.refused, *restored.unanswered}
+            applied = {key: obj for key, obj in batch if key not in failed}
+            if batch[0][0].kind == "CustomResourceDefinition":
+                _await_kinds(cluster, applied, restored)
+            elif batch[0][0].qualified == "Namespace":
+                # Until the namespace has a ServiceAccount, pods are rejected as forbidden, which is not retried.
+                with suppress(K8shaError):
+                    list(pool.map(lambda key: cluster.await_namespace(key.name), applied))
+    return restored
+
+
+def in_order(objects: Mapping[Key, Object]) -> list[tuple[Key, Object]]:
+    """Sorts dependencies first, and admission objects last."""
+    return sorted(objects.items(), key=lambda item: (_rank(item[0]), item[0]))
+
+
+def _rank(key: Key) -> int:
+    if key.group in _LAST:
+        return len(ORDER) + 1 + _LAST.index(key.group)
+    is_custom = "." in key.group and not key.group.endswith(".k8s.io")
+    return ORDER.index(key.kind) if key.kind in ORDER and not is_custom else len(ORDER)
+
+
+def clean(obj: Mapping[str, Any]) -> Object:
+    """Returns the object in a form that can be applied to another cluster."""
+    cleaned: Object = copy.deepcopy({key: value for key, value in obj.items() if key != "status"})
+    meta = cleaned["metadata"]
+    for key in _SERVER_FIELDS:
+        meta.pop(key, None)
+    spec = cleaned.get("spec")
+    if not isinstance(spec, dict):
+        return cleaned
+    match normalize.built_in(cleaned):
+        case "Service":
+            if spec.get("clusterIP") != "None":
+                spec.pop("clusterIP", None)
+                spec.pop("clusterIPs", None)
+        case "Pod":
+            spec.pop("nodeName", None)
+            spec.pop("priority", None)
+        case "PersistentVolumeClaim":
+            spec.pop("volumeName", None)
+        case "PersistentVolume":
+            for key in ("uid", "resourceVersion"):
+                (spec.get("claimRef") or {}).pop(key, None)
+        case "Job" if not spec.get("manualSelector"):
+            spec.pop("selector", None)
+            labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
+            for key in [key for key in labels if "controller-uid" in key]:
+                del labels[key]
+        case "Namespace":
+            spec.pop("finalizers", None)
+    return cleaned
+
+
+def _may(cluster: Cluster) -> None:
+    if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
+        origin = "" if cluster.state.made else "was not created by k8sha and "
+        raise UsageError(
+            f"the cluster {cluster.name} {origin}has the impact ceiling {cluster.ceiling}; refusing to restore into it",
+            remedy="restore into a cluster that `k8sha up` created",
+        )
+
+
+def _apply(cluster: Cluster, key: Key, obj: Object) -> tuple[Key, K8shaError | None]:
+    """Applies one object. Returns the error if that fails."""
+    query = {"fieldManager": FIELD_MANAGER, "force": "true", "fieldValidation": "Strict"}
+    try:
+        kind = cluster.client.discovery.find(obj["apiVersion"], key.kind)
+        path = kind.path(key.namespace, key.name)
+
+        def send() -> bool:
+            cluster.client.request(
+                "PATCH", path, query=query, body=clean(obj), content_type="application/apply-patch+yaml"
+            )
+            return True
+
+        eventually(send, what=f"{key} is applied", timeout=_RETRY_TIMEOUT)
+    except K8shaError as error:
+        return key, error
+    return key, None
+
+
+def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Restored) -> None:
+    """Waits until the new kinds are served. A kind that never will be, for example because of a name conflict, counts
+    as refused. One without a status counts as unanswered. The restore continues in both cases."""
+    definitions = cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
+
+    def settled(name: str) -> dict[str, Object]:
+        conditions = {c["type"]: c for c in definitions.get(name).get("status", {}).get("conditions") or []}
+        statuses = {kind: condition["status"] for kind, condition in conditions.items()}
+        return conditions if statuses.get("Established") == "True" or statuses.get("NamesAccepted") == "False" else {}
+
+    served = []
+    for key, obj in applied.items():
+        try:
+            conditions = eventually(
+                partial(settled, key.name), what=f"{key} is established", timeout=_ESTABLISHED_TIMEOUT
+            )
+            if conditions["Established"]["status"] == "True":
+                served.append(obj)
+                continue
+            restored.refused[key] = f"its kind is not served: {conditions['NamesAccepted'].get('message')}"
+        except K8shaError as error:
+            restored.unanswered[key] = f"its kind is not served yet: {error}"
+        restored.applied -= 1
+    cluster.await_kinds(served, timeout=_ESTABLISHED_TIMEOUT)

@@ -1,0 +1,166 @@
+"""The drills of a year: the schedule, matched with the records."""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections import Counter
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Literal
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.text import one_line
+from pytest_k8sha.disaster_recovery.continuity.entries import duration_text, plain_text
+from pytest_k8sha.disaster_recovery.continuity.history import carried_out, outcome
+from pytest_k8sha.disaster_recovery.continuity.schedule import PlannedDrill
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+    from datetime import date
+
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+
+EARLY = timedelta(days=14)
+"""How long before its date a drill becomes due, and runs start to count for it."""
+LATE = timedelta(days=90)
+"""A run counts until the end of the drill's year, and at least this long after its date."""
+
+Status = Literal["planned", "due", "overdue", "done", "unscheduled"]
+
+
+@dataclass
+class Occurrence:
+    """A drill on a date, and the runs that count for it, oldest first."""
+
+    drill: PlannedDrill
+    today: date
+    runs: list[DrillResult] = field(default_factory=list)
+    scheduled: bool = True
+
+    @property
+    def decisive(self) -> DrillResult | None:
+        """The newest run that was carried out."""
+        return next(filter(carried_out, reversed(self.runs)), None)
+
+    @property
+    def status(self) -> Status:
+        if not self.scheduled:
+            return "unscheduled"
+        if self.decisive:
+            return "done"
+        return (
+            "overdue" if self.drill.date < self.today else "due" if self.drill.date <= self.today + EARLY else "planned"
+        )
+
+    @property
+    def result(self) -> str:
+        """The outcomes of the last three runs, newest first."""
+        earlier = [f"{len(self.runs) - 3} earlier"] if len(self.runs) > 3 else []
+        return "; ".join([*map(outcome, reversed(self.runs[-3:])), *earlier])
+
+    @property
+    def services(self) -> list[str]:
+        return self.drill.services or sorted({run.plan.service for run in self.runs} - {""})
+
+    def as_dict(self) -> dict[str, Any]:
+        return {
+            "name": self.drill.name,
+            "date": self.drill.date,
+            "type": self.drill.type,
+            "services": self.services,
+            "status": self.status,
+            "verdict": self.decisive.verdict if self.decisive else None,
+            "runs": [
+                {
+                    "id": run.id,
+                    "started": run.started.isoformat(),
+                    "verdict": run.verdict,
+                    "record": run.records[-1].path,
+                }
+                for run in self.runs
+            ],
+        }
+
+
+def occurrences(
+    schedule: Iterable[PlannedDrill], runs: Sequence[DrillResult], today: date, year: int | None = None
+) -> list[Occurrence]:
+    """Returns the drills of a year, by date. Defaults to the current year, plus the drills of adjacent years that are
+    due or recently overdue."""
+    planned = [Occurrence(drill, today) for drill in schedule]
+    unscheduled: dict[tuple[str, int], Occurrence] = {}
+    for run in runs:
+        day = run.started.date()
+        candidates = [entry for entry in planned if _is_run_of(entry.drill, run) and _in_time(entry.drill.date, day)]
+        if candidates:
+            min(candidates, key=lambda entry: abs(entry.drill.date - day)).runs.append(run)
+        else:
+            first = Occurrence(_as_planned(run, day), today, scheduled=False)
+            unscheduled.setdefault((run.plan.name, day.year), first).runs.append(run)
+    for run in {run.plan.name: run for run in runs if carried_out(run)}.values():
+        day, next_date = run.started.date(), run.plan.next_date
+        upcoming = any(_is_run_of(entry.drill, run) and entry.drill.date > day and not entry.runs for entry in planned)
+        if next_date and next_date > day + EARLY and not upcoming:
+            planned.append(Occurrence(_as_planned(run, next_date), today))
+    return [
+        entry
+        for entry in sorted([*planned, *unscheduled.values()], key=lambda entry: entry.drill.date)
+        if entry.drill.date.year == (year or today.year)
+        or (not year and entry.status in {"due", "overdue"} and _in_time(entry.drill.date, today))
+    ]
+
+
+def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:
+    """Whether a run counts for a planned drill. A tabletop exercise does not count for another type of drill, and the
+    service must match."""
+    if run.plan.type == "tabletop" and drill.type and not re.search("table.?top|桌面", plain_text(drill.type)):
+        return False
+    if drill.services and run.plan.service and run.plan.service not in drill.services:
+        return False
+    return drill.drill_name == run.plan.name or _slug(drill.name) == _slug(run.plan.scheduled or run.plan.name)
+
+
+def _slug(name: str) -> str:
+    """Converts ``Lost zone`` to ``lost-zone``."""
+    return re.sub(r"[\s_-]+", "-", plain_text(name))
+
+
+def _in_time(planned: date, day: date) -> bool:
+    return planned - EARLY <= day and (day.year == planned.year or day <= planned + LATE)
+
+
+def _as_planned(run: DrillResult, day: date) -> PlannedDrill:
+    plan = run.plan
+    return PlannedDrill(name=plan.name, type=plan.type, date=day, services=[plan.service] if plan.service else [])
+
+
+def as_icalendar(entries: Iterable[Occurrence]) -> bytes:
+    """Returns all-day events. The UID is stable if a drill moves within the year, so a reimport updates the event."""
+    import icalendar
+
+    calendar = icalendar.Calendar()
+    calendar.add("prodid", "-//pytest-k8sha//drills//EN")
+    calendar.add("version", "2.0")
+    counts: Counter[str] = Counter()
+    for entry in entries:
+        drill, event = entry.drill, icalendar.Event()
+        key = f"k8sha:drill:{drill.date.year}:{entry.scheduled}:{drill.name}"
+        counts[key] += 1
+        facts = {
+            "Type": drill.type,
+            "Duration": duration_text(drill.duration) if drill.duration else "",
+            "Services": ", ".join(entry.services),
+            "Participants": ", ".join(drill.participants),
+            "Objectives": "; ".join(drill.objectives),
+            "Result": entry.result,
+        }
+        event.add("uid", str(uuid.uuid5(uuid.NAMESPACE_URL, f"{key}:{counts[key]}")))
+        event.add("dtstamp", clock.wall())
+        event.add("dtstart", drill.date)
+        event.add("dtend", drill.date + timedelta(days=1))
+        event.add("summary", f"{one_line(drill.name)} ({entry.decisive.verdict if entry.decisive else entry.status})")
+        event.add("description", "\n".join(f"{label}: {one_line(text)}" for label, text in facts.items() if text))
+        event.add("transp", "TRANSPARENT")
+        calendar.add_component(event)
+    return bytes(calendar.to_ical())

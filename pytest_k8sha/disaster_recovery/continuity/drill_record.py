@@ -1,0 +1,341 @@
+"""What a drill writes to the hash-chained record, and the results of drills read from records.
+
+A drill writes ``drill.start``, then ``drill.step``, ``drill.event`` and ``drill.objective`` as they happen, and
+``drill.end``. Each line carries the id of the drill, so a resumed drill is one result even across runs and files.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from typing import TYPE_CHECKING, Any, ClassVar, Literal
+
+from pydantic import AwareDatetime, BaseModel, ConfigDict, TypeAdapter, ValidationError
+
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.faults.probes.interval import Interval
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+VERSION = 1
+"""The format version of drill lines. Adding an optional field does not change it. Readers reject newer versions."""
+
+Status = Literal["completed", "aborted", "recovered", "crashed"]
+"""``recovered``: killed, then rolled back by ``k8sha recover``. ``crashed``: killed, or still running."""
+
+EventKind = Literal[
+    "fault", "alarm", "decision", "service back", "data complete", "fault removed", "abort", "resumed", "deviation"
+]
+
+
+class _Model(BaseModel):
+    model_config = ConfigDict(frozen=True)
+
+
+class Entry(_Model):
+    """The data of one line."""
+
+    line_kind: ClassVar[str]
+
+
+class People(_Model):
+    """The roles of a drill. These and `Step.answered_by` are the only fields for names of people."""
+
+    operator: str = ""
+    witness: str = ""
+    approver: str = ""
+    owner: str = ""
+    participants: tuple[str, ...] = ()
+
+
+class Step(Entry):
+    """A step, written when it starts and again when it ends. ``id`` is its position: 2, or 2.1 in a parallel step.
+
+    Times are seconds. ``details`` has the proof of a fault's effect, a backup's digest, the counts of a restore.
+    """
+
+    line_kind = "drill.step"
+    id: str
+    name: str
+    kind: str
+    phase: Literal["before", "steps", "after", "rollback"] = "steps"
+    cluster: str = ""
+    target: float | None = None
+    started: AwareDatetime | None = None
+    duration: float | None = None
+    verdict: Verdict = Verdict.NOT_EVALUATED
+    summary: str = ""
+    question: str = ""
+    answer: str = ""
+    answered_by: str = ""
+    answered_at: AwareDatetime | None = None
+    details: dict[str, Any] = {}
+
+
+class Objective(Entry):
+    """An objective with what was measured. ``lo`` is None without a measurement, ``hi`` also when it is unbounded."""
+
+    line_kind = "drill.objective"
+    name: str
+    limit: float
+    relation: str = "<="
+    unit: str = "s"
+    lo: float | None = None
+    hi: float | None = None
+    verdict: Verdict = Verdict.NOT_EVALUATED
+    method: str = ""
+
+    @property
+    def measured(self) -> Interval | None:
+        return None if self.lo is None else Interval(self.lo, math.inf if self.hi is None else self.hi)
+
+
+class Plan(Entry):
+    """What the drill file declares. ``name`` stays the same between runs; ``digest`` is the file's SHA-256."""
+
+    line_kind = "drill.start"
+    version: int = VERSION
+    name: str
+    scenario: str = ""
+    rationale: str = ""
+    type: str = "functional"
+    scheduled: str = ""
+    service: str = ""
+    scope: tuple[str, ...] = ()
+    exclusions: tuple[str, ...] = ()
+    people: People = People()
+    clusters: tuple[str, ...] = ()
+    impact: str = ""
+    file: str = ""
+    digest: str = ""
+    tool_version: str = ""
+    verifies: tuple[str, ...] = ()
+    next_date: date | None = None
+    retention: str = ""
+    objectives: tuple[Objective, ...] = ()
+    steps: tuple[Step, ...] = ()
+
+
+class Event(Entry):
+    """A point of the timeline."""
+
+    line_kind = "drill.event"
+    kind: EventKind
+    time: AwareDatetime
+    text: str = ""
+    step: str = ""
+
+
+class DrillFinding(_Model):
+    """Something to fix. ``subject`` is the same in each run that has the same finding."""
+
+    subject: str
+    text: str
+    severity: Literal["low", "medium", "high", "critical"] = "medium"
+    remedy: str = ""
+    owner: str = ""
+    due: date | None = None
+
+
+class Attachment(_Model):
+    """A file of the drill; ``path`` is relative to the folder of the record."""
+
+    path: str
+    sha256: str
+    size: int
+    description: str = ""
+
+
+class Cause(_Model):
+    """Something that was wrong while the service was down. ``reason`` is one word, such as ``Unschedulable``.
+    ``cluster`` is empty in a drill with one cluster."""
+
+    reason: str
+    message: str
+    subject: str = ""
+    cluster: str = ""
+    remedy: str = ""
+
+    @property
+    def title(self) -> str:
+        return f"{self.subject} on {self.cluster}" if self.cluster else self.subject
+
+
+class Diagnosis(_Model):
+    """Why the service stayed down. ``time`` is when the causes were read, and None if they could not be read in time.
+    ``symptom`` is what the probe and the ledger saw. ``unread`` is what could not be searched."""
+
+    time: AwareDatetime | None = None
+    symptom: str = ""
+    causes: tuple[Cause, ...] = ()
+    searched: tuple[str, ...] = ()
+    unread: tuple[str, ...] = ()
+
+    @property
+    def absence(self) -> str:
+        """Why there is no cause; empty if there is one."""
+        if self.causes:
+            return ""
+        if self.time is None:
+            return "No cause was captured: the outage or the fault ended before the search for one had finished."
+        if not self.searched:
+            return f"No cause was found: {'nothing could be read' if self.unread else 'the drill has no cluster'}."
+        return f"No cause was found in {', '.join(self.searched)}."
+
+    def lines(self, limit: int = 3) -> list[str]:
+        """Returns the text for a terminal or a message, with at most ``limit`` causes."""
+        lines = [self.absence, f"Seen: {self.symptom}" if self.symptom else ""] if self.absence else []
+        for cause in self.causes[:limit]:
+            lines += [f"{cause.title}: {cause.message}", f"  remedy: {cause.remedy}" if cause.remedy else ""]
+        lines.append(f"and {len(self.causes) - limit} more in the report" if len(self.causes) > limit else "")
+        lines.append(f"Not read: {'; '.join(self.unread[:limit])}" if self.unread else "")
+        return ["why the service stayed down:", *(f"  {line}" for line in lines if line)]
+
+
+class End(Entry):
+    """How the drill ended. ``leftovers`` lists the changes that could not be rolled back. ``diagnosis`` is set if an
+    outage kept the drill from passing."""
+
+    line_kind = "drill.end"
+    status: Status
+    verdict: Verdict
+    reason: str = ""
+    findings: tuple[DrillFinding, ...] = ()
+    attachments: tuple[Attachment, ...] = ()
+    leftovers: tuple[str, ...] = ()
+    diagnosis: Diagnosis | None = None
+
+    @property
+    def diagnosis_lines(self) -> list[str]:
+        return self.diagnosis.lines() if self.diagnosis else []
+
+
+CRASHED = End(status="crashed", verdict=Verdict.INCONCLUSIVE, reason="the drill was killed, or is still running")
+_ENTRIES = {entry.line_kind: entry for entry in (Plan, Step, Objective, Event, End)}
+_TIME = TypeAdapter(AwareDatetime)
+
+
+@dataclass
+class DrillResult:
+    """One run of a drill. Planned steps and objectives that were not reached are listed as not evaluated.
+
+    ``clusters`` and ``checks`` are the data of the ``cluster`` and ``result`` lines written during the drill.
+    """
+
+    id: str
+    plan: Plan
+    started: datetime
+    ended: datetime | None = None
+    end: End = CRASHED
+    steps: dict[str, Step] = field(default_factory=dict)
+    objectives: dict[str, Objective] = field(default_factory=dict)
+    events: list[Event] = field(default_factory=list)
+    clusters: dict[str, dict[str, Any]] = field(default_factory=dict)
+    checks: list[dict[str, Any]] = field(default_factory=list)
+    records: list[hash_chain.RecordFile] = field(default_factory=list)
+
+    @property
+    def intact(self) -> bool:
+        return all(record.intact for record in self.records)
+
+    @property
+    def verdict(self) -> Verdict:
+        """The recorded verdict, except that a changed record never passes."""
+        return Verdict.INCONCLUSIVE if self.end.verdict is Verdict.PASSED and not self.intact else self.end.verdict
+
+    @property
+    def resumed(self) -> bool:
+        return any(event.kind == "resumed" for event in self.events)
+
+    @property
+    def timeline(self) -> list[Event]:
+        return sorted((event for event in self.events if event.kind != "deviation"), key=lambda event: event.time)
+
+    @property
+    def deviations(self) -> list[Event]:
+        """The deviations from the drill's plan."""
+        return [event for event in self.events if event.kind in {"deviation", "abort", "resumed"}]
+
+    def add(self, entry: Entry, time: datetime) -> None:
+        match entry:
+            case Plan():
+                self.steps = {step.id: step for step in entry.steps}
+                self.objectives = {objective.name: objective for objective in entry.objectives}
+            case Step():
+                self.steps[entry.id] = entry
+            case Objective():
+                self.objectives[entry.name] = entry
+            case Event():
+                self.events.append(entry)
+            case End():
+                self.end, self.ended = entry, time
+
+
+def line_data(drill: str, entry: Entry) -> dict[str, Any]:
+    """Returns the data of a line of the drill with the id ``drill``."""
+    return {"drill": drill, **entry.model_dump(mode="json", exclude_none=True)}
+
+
+def append(record: hash_chain.Record, drill: str, entry: Entry) -> hash_chain.Line:
+    """Writes one line of the drill with the id ``drill``."""
+    return record.append(entry.line_kind, line_data(drill, entry))
+
+
+def load(*paths: Path) -> list[DrillResult]:
+    """Like `results`, for record files and folders that contain them."""
+    return results(hash_chain.read(file) for path in paths for file in hash_chain.files(path))
+
+
+def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
+    """Returns the drills in the records, oldest first. Duplicate lines count once.
+
+    Raises `UsageError` for a drill line that is malformed or of a newer version.
+    """
+    drills: dict[str, DrillResult] = {}
+    hashes: set[str] = set()
+    for record in sorted((r for r in records if r.lines), key=lambda r: (r.lines[0]["time"], -r.length)):
+        drill = None
+        for line in record.lines:
+            if line["hash"] in hashes:
+                continue
+            hashes.add(line["hash"])
+            if line["kind"] in _ENTRIES:
+                drill = _add(drills, record, line)
+            elif line["kind"] == "run.start" or drill is None or drill.ended:
+                drill = None
+            elif line["kind"] == "cluster":
+                drill.clusters[str(line["data"].get("name"))] = line["data"]
+            elif line["kind"] == "result":
+                drill.checks.append(line["data"])
+    return sorted(drills.values(), key=lambda drill: drill.started)
+
+
+def _add(drills: dict[str, DrillResult], record: hash_chain.RecordFile, line: hash_chain.Line) -> DrillResult:
+    data, location = line["data"], f"{record.path}:{line['seq'] + 1}"
+    if isinstance(version := data.get("version"), int) and version > VERSION:
+        problem = f"{location}: the drill was recorded in format {version}; this release reads up to format {VERSION}"
+        raise UsageError(problem, remedy="upgrade pytest-k8sha")
+    try:
+        entry, time = _ENTRIES[line["kind"]].model_validate(data), _TIME.validate_python(line["time"])
+    except ValidationError as error:
+        first = error.errors()[0]
+        problem = f"{location}: malformed {line['kind']} line: {'.'.join(map(str, first['loc']))}: {first['msg']}"
+        raise UsageError(problem, remedy=commands.command("k8sha verify {}", record.path)) from None
+    drill_id = str(data.get("drill"))
+    if isinstance(entry, Plan):
+        drills.setdefault(drill_id, DrillResult(drill_id, entry, time))
+    if drill_id not in drills:
+        raise UsageError(
+            f"{location}: the start of the drill is missing", value=drill_id, remedy="pass all records of the drill"
+        )
+    drill = drills[drill_id]
+    drill.add(entry, time)
+    if all(other is not record for other in drill.records):
+        drill.records.append(record)
+    return drill

@@ -1,0 +1,197 @@
+"""Opens improvements for the findings of drills in a team's file, and closes those that the records prove."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from ruamel.yaml.scalarstring import DoubleQuotedScalarString
+
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, UsageError
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.yaml_io import SUFFIXES
+from pytest_k8sha.disaster_recovery.continuity import files, metrics, proof
+from pytest_k8sha.disaster_recovery.continuity.editing import edited
+from pytest_k8sha.disaster_recovery.continuity.history import History, cluster_uids
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding, DrillResult
+    from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement
+
+
+def check(path: Path, verifies: Iterable[str] = ()) -> None:
+    """Raises `UsageError` if the file is invalid or lacks one of the ids. A missing file counts as empty."""
+    ids = [improvement.id for improvement in _Tracker([path]).files.improvements] if path.exists() else []
+    for id_ in verifies:
+        if id_ not in ids:
+            raise UsageError(f"{path} has no such improvement", value=id_, allowed=ids)
+
+
+def after_drill(path: Path, result: DrillResult) -> list[str]:
+    """Like `update`, for one drill and its related improvements."""
+    if not path.exists() and not result.end.findings:
+        return []
+    return update([path], History(result.records), lambda improvement: proof.concerns(result, improvement))
+
+
+def update(
+    paths: Sequence[Path], history: History, selected: Callable[[Improvement], bool] = lambda _: True
+) -> list[str]:
+    """Opens and closes improvements. Returns a line for each change, and for each improvement that stays open.
+    Idempotent for the same records. Creates the last path if it is a missing file. Raises `UsageError` and
+    `EnvironmentFailure`."""
+    with _locked(paths[-1]):
+        tracker = _Tracker(paths)
+        for drill in history.drills:
+            for finding in drill.end.findings if drill.intact else ():
+                tracker.open(drill, finding)
+        while any(tracker.close(entry, history) for entry in filter(selected, tracker.files.improvements)):
+            pass  # an improvement may have waited for the one that was closed
+    return list(tracker.lines.values())
+
+
+@contextmanager
+def _locked(path: Path) -> Iterator[None]:
+    """Serializes drills that end at the same time. Locks the folder, so that no lock file gets into the repository."""
+    folder = path if path.is_dir() else path.resolve().parent
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        descriptor = os.open(folder, os.O_RDONLY)
+        try:
+            eventually(lambda: _try_lock(descriptor), what=f"the lock on {folder}", timeout=120)
+            if path.suffix.lower() in SUFFIXES and not path.exists():
+                path.write_text("improvements: []\n")
+            yield
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
+
+
+def _try_lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:  # some file systems have no locks
+        return not isinstance(error, BlockingIOError)
+    return True
+
+
+class _Tracker:
+    """The improvement files, reloaded after each change. ``lines`` holds the message for each id."""
+
+    def __init__(self, paths: Sequence[Path]) -> None:
+        self.files = files.load(paths)
+        self.lines: dict[str, str] = {}
+        self._paths = list(dict.fromkeys(opened.document.path for opened in self.files.trackings))
+        if not self._paths:
+            raise UsageError(
+                f"{', '.join(map(str, paths))} has no list `improvements`",
+                remedy="name a file such as improvements.yaml; it is created when it is missing",
+            )
+
+    def open(self, drill: DrillResult, finding: DrillFinding) -> None:
+        for entry in reversed(self.files.improvements):
+            criteria = entry.verify_by
+            if criteria is None or (criteria.drill, criteria.finding) != (drill.plan.name, finding.subject):
+                continue
+            if set(criteria.clusters) != set(drill.plan.clusters) or set(criteria.uids) != cluster_uids(drill):
+                continue
+            if criteria.after and criteria.after >= drill.started:
+                return
+            if not entry.finished:
+                with self._edited(entry) as data:
+                    data["verify_by"]["after"] = _quoted(drill.started.isoformat())
+                return
+        id_, document = self._next_id(drill.started.year), self.files.trackings[-1].document
+        with edited(document) as data:
+            if not data["improvements"]:
+                data["improvements"].fa.set_block_style()
+            data["improvements"].append(_quoted({"id": id_, **_improvement(drill, finding)}))
+        self._reload()
+        self.lines[id_] = f"opened {id_} in {document.path}: {finding.text}"
+
+    def close(self, entry: Improvement, history: History) -> bool:
+        """Closes an improvement if the records prove it, and returns whether it did. Also adds the record to one that
+        was completed without it."""
+        if entry.status == "cancelled" or (entry.finished and entry.record_heads):
+            return False
+        try:
+            evidence = proof.of(entry, history)
+            if evidence.heads == entry.record_heads:
+                raise Inconclusive(f"it was reopened after the {evidence.method} had passed")
+            for other in self.files.improvements:
+                if other.id in entry.dependencies and not other.finished:
+                    raise Inconclusive(f"it waits for {other.id}")
+        except Inconclusive as error:
+            if not entry.finished:
+                self.lines.setdefault(entry.id, f"{entry.id} stays {entry.status}: {error}")
+            return False
+        with self._edited(entry) as data:
+            day = max(evidence.day, entry.created_at or evidence.day)
+            data.update(_quoted({"status": "completed", "completed_at": str(day)}))
+            if "progress" in data:
+                data["progress"] = 100
+            data["verification"] = data.get("verification") or {}
+            notes = "; ".join(filter(None, [entry.verification.notes if entry.verification else "", evidence.notes]))
+            fields = {"method": evidence.method, "result": "passed", "notes": notes, "record_heads": evidence.heads}
+            data["verification"].update(_quoted(fields))
+        self.lines[entry.id] = f"closed {entry.id}: the {evidence.method} passed on {evidence.day}"
+        return True
+
+    @contextmanager
+    def _edited(self, entry: Improvement) -> Iterator[Any]:
+        opened = next(opened for opened in self.files.trackings if entry in opened.content.improvements)
+        with edited(opened.document) as data:
+            yield data["improvements"][opened.content.improvements.index(entry)]
+        self._reload()
+
+    def _reload(self) -> None:
+        self.files = files.load(self._paths)
+        if [change for opened in self.files.trackings for change in metrics.correct(opened.document, opened.content)]:
+            self.files = files.load(self._paths)
+
+    def _next_id(self, year: int) -> str:
+        matches = (re.fullmatch(rf"IMP-{year}-(\d+)", entry.id) for entry in self.files.improvements)
+        return f"IMP-{year}-{max((int(match[1]) for match in matches if match), default=0) + 1:03}"
+
+
+def _improvement(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
+    """Returns the improvement for a finding. To close it, a drill needs the same faults, and the step or limit that the
+    finding is about."""
+    plan, objective = drill.plan, drill.objectives.get(finding.subject)
+    faults = {event.step for event in drill.events if event.kind == "fault"}
+    steps = [step.name for step in drill.steps.values() if step.id in faults or step.name == finding.subject]
+    return {
+        "title": finding.text,
+        "source": f"drill {plan.name} of {drill.started.date()}",
+        "description": finding.remedy,
+        "priority": finding.severity,
+        "status": "open",
+        "assignee": finding.owner or plan.people.owner,
+        "created_at": str(drill.started.date()),
+        "estimated_completion": str(finding.due or ""),
+        "verify_by": {
+            "drill": plan.name,
+            "finding": finding.subject,
+            "clusters": list(plan.clusters),
+            "uids": sorted(cluster_uids(drill)),
+            "objectives": {objective.name: objective.limit} if objective else {},
+            "steps": list(dict.fromkeys(steps)),
+            "after": drill.started.isoformat(),
+        },
+    }
+
+
+def _quoted(value: Any) -> Any:
+    """Drops empty fields and quotes strings: ruamel.yaml writes ``no`` unquoted, which YAML 1.1 reads as false."""
+    if isinstance(value, dict):
+        return {key: _quoted(member) for key, member in value.items() if member not in ("", [], {})}
+    if isinstance(value, list):
+        return [_quoted(member) for member in value]
+    return DoubleQuotedScalarString(value) if isinstance(value, str) else value

@@ -1,0 +1,140 @@
+"""Evaluates the drill results of a service against the current objectives in its BIA."""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import cached_property
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import commands as _commands
+from pytest_k8sha.core import limits, yaml_io
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.core.yaml_io.encoding import decoded
+from pytest_k8sha.disaster_recovery.continuity.history import against, carried_out, cluster_uids
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from datetime import date
+
+    from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Service
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective, Step
+    from pytest_k8sha.disaster_recovery.continuity.files import Files
+
+VALIDITY = timedelta(days=365)
+"""How long a measurement stays valid."""
+
+_WORST_FIRST = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.PASSED, Verdict.NOT_EVALUATED)
+
+
+@dataclass(frozen=True)
+class Readiness:
+    """A service with the runs of its drills, oldest first."""
+
+    service: Service
+    bia: Bia
+    runs: Sequence[DrillResult]
+    today: date
+
+    @property
+    def dependencies(self) -> list[str]:
+        """The dependencies that the service lists, and the resources that list the service."""
+        resources = [entry.name for entry in self.bia.critical_resources if self.service.name in entry.services]
+        return list(dict.fromkeys([*self.service.dependencies, *resources]))
+
+    @cached_property
+    def latest(self) -> list[DrillResult]:
+        """The newest run of each drill on each set of clusters, so that an earlier pass cannot hide a later failure."""
+        runs = [run for run in self.runs if carried_out(run) or _may_have_failed(run)]
+        return list({(run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)): run for run in runs}.values())
+
+    @property
+    def current(self) -> list[DrillResult]:
+        return [run for run in self.latest if self.today - run.started.date() <= VALIDITY]
+
+    def judged(self, run: DrillResult, name: str) -> Verdict:
+        """Evaluates a run's ``rto`` or ``rpo`` against the BIA. A planned but missing measurement is inconclusive."""
+        verdict = against(run.objectives.get(name), getattr(self.service, name))
+        unmeasured = name in run.objectives and verdict is Verdict.NOT_EVALUATED
+        return Verdict.INCONCLUSIVE if unmeasured or not run.intact else verdict
+
+    def worst(self, name: str) -> tuple[Verdict, Objective | None]:
+        """Returns the worst current measurement of ``rto`` or ``rpo``."""
+        results = [(self.judged(run, name), run.objectives[name]) for run in self.current if name in run.objectives]
+        results.sort(key=lambda result: (_WORST_FIRST.index(result[0]), -(result[1].hi or result[1].lo or 0)))
+        return results[0] if results else (Verdict.NOT_EVALUATED, None)
+
+    @property
+    def verdict(self) -> Verdict:
+        """Passed when both objectives were met and every current drill has passed."""
+        objectives = {self.worst(name)[0] for name in ("rto", "rpo")}
+        verdicts = objectives | {run.verdict for run in self.current}
+        if Verdict.FAILED in verdicts:
+            return Verdict.FAILED
+        if objectives == {Verdict.NOT_EVALUATED}:
+            return Verdict.NOT_EVALUATED
+        return Verdict.PASSED if verdicts == {Verdict.PASSED} else Verdict.INCONCLUSIVE
+
+
+def _may_have_failed(run: DrillResult) -> bool:
+    """Whether the run's record was modified, or the run was killed after a failure."""
+    verdicts = {objective.verdict for objective in run.objectives.values()}
+    verdicts |= {step.verdict for step in run.steps.values() if step.phase != "before"}
+    return Verdict.FAILED in verdicts or not run.intact
+
+
+def of(files: Files, runs: Sequence[DrillResult], today: date) -> list[Readiness]:
+    """Returns the services in recovery order: dependencies first, then by priority and RTO."""
+    entries = [
+        Readiness(service, opened.content, [run for run in runs if run.plan.service == service.name], today)
+        for opened in files.impact_analyses
+        for service in opened.content.services
+    ]
+    entries.sort(key=lambda entry: (entry.service.priority or float("inf"), entry.service.rto))
+    ordered: dict[int, Readiness] = {}
+
+    def visit(entry: Readiness) -> None:
+        if id(entry) not in ordered:
+            for other in entries:
+                if other.bia is entry.bia and other.service.name in entry.service.dependencies:
+                    visit(other)
+            ordered[id(entry)] = entry
+
+    for entry in entries:
+        visit(entry)
+    return list(ordered.values())
+
+
+def commands(run: DrillResult) -> dict[str, str]:
+    """Returns the command of each step by name, from the run's copy of the drill file if that is unmodified. Omits
+    names that several commands share."""
+    with suppress(OSError, ValueError, yaml_io.InvalidYaml, limits.LimitExceeded):
+        source = limits.read_bytes(run.records[-1].path.parent / "drill.yaml")
+        if sha256(source).hexdigest() in {attachment.sha256 for attachment in run.end.attachments}:
+            pairs = set(_command_lines(yaml_io.load(decoded(source))))
+            names = [name for name, _ in pairs]
+            return {name: command for name, command in pairs if names.count(name) == 1}
+    return {}
+
+
+def _command_lines(node: Any) -> Iterator[tuple[str, str]]:
+    if isinstance(node, dict):
+        if command := node.get("command"):
+            argv = list(map(str, command)) if isinstance(command, list) else shlex.split(str(command))
+            yield str(node.get("name")), _commands.join(Redactor().redact(argv))
+        for key in ("steps", "during", "parallel"):
+            for step in node.get(key) or ():
+                yield from _command_lines(step)
+
+
+def recovery_steps(run: DrillResult) -> list[Step]:
+    """Returns the steps after the first fault. A runbook must not tell its reader to inject the fault."""
+    steps = [step for step in run.steps.values() if step.phase == "steps" and step.kind not in {"parallel", "standby"}]
+    faults = {event.step for event in run.events if event.kind == "fault"}
+    faults |= {step.id for step in steps if step.kind == "experiment"}
+    first = next((index for index, step in enumerate(steps) if step.id in faults), 0)
+    return [step for step in steps[first:] if step.id not in faults]

@@ -1,0 +1,291 @@
+"""Writes to all members of a database concurrently, with one ledger each. The member that accepts writes is the
+leader."""
+
+from __future__ import annotations
+
+from bisect import bisect
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import groupby, pairwise
+from math import inf
+from typing import TYPE_CHECKING, Self
+
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases.adapters import as_database
+from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of, read_table
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.ledger import Ledger
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split_brain, taken
+from pytest_k8sha.faults.probes.writes import Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+    from types import TracebackType
+
+    from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
+    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.writes import Attempt, Record
+
+RATE = 4.0
+"""Writes per second to each member."""
+
+MIN_WRITES = 5
+"""Writes that must be acknowledged before a fault, so that there is data to lose."""
+
+
+SETTLE_TIMEOUT = 60.0
+"""Seconds after a fault for an old primary to step down."""
+
+
+@dataclass(frozen=True)
+class Overlap:
+    """Two members acknowledged writes at the same time. ``duration`` runs from the first write of the ``new`` primary
+    to the last write of the ``old`` one."""
+
+    old: str
+    new: str
+    duration: Interval
+
+    @classmethod
+    def between(cls, first: AcknowledgedWrite, last: AcknowledgedWrite) -> Overlap:
+        duration = Interval(max(0.0, last.invoked - first.settled), last.settled - first.invoked)
+        return cls(last.member, first.member, duration)
+
+
+@dataclass
+class MemberWrites:
+    """The writes to one member. ``place`` is the table, and ``seat`` the connection."""
+
+    name: str
+    place: str
+    seat: Connection
+    ledger: Ledger
+
+    def attempts(self) -> list[Attempt]:
+        """Returns the completed attempts, ordered by sequence number."""
+        return [attempt for attempt in list(self.ledger.attempts.values()) if attempt.settled is not None]
+
+    def taken(self) -> list[AcknowledgedWrite]:
+        return taken(self.attempts(), lambda _: self.name, self.seat.term)
+
+    def periods(self) -> list[list[AcknowledgedWrite]]:
+        """Returns the acknowledged writes, split wherever the member refused one."""
+        refused = [attempt.seq for attempt in self.attempts() if attempt.outcome is Outcome.FAIL]
+        return [list(writes) for _, writes in groupby(self.taken(), lambda write: bisect(refused, write.seq))]
+
+
+@dataclass
+class ConcurrentWrites:
+    """Writes to one database during a ``with`` block. Raises the errors of `Database.temporary_tables`.
+
+    ``folder`` is a private folder for the ledgers. After the block, `lost` returns the lost writes, and `drop_tables`
+    drops the tables.
+    """
+
+    system: Database
+    folder: Path
+    leader: str = ""
+    """The leader when the writes began."""
+    members: list[MemberWrites] = field(default_factory=list)
+    multi_primary: bool = field(default=False, init=False)
+    _tables: ExitStack = field(default_factory=ExitStack, init=False, repr=False, compare=False)
+
+    def __enter__(self) -> Self:
+        self.system = as_database(self.system)
+        self.leader = primary_of(self.system)
+        if isinstance(self.system, PodDatabase):
+            statuses = self.system.statuses()[0]
+            self.multi_primary = any(status.component for status in statuses.values())
+            for member, status in statuses.items():
+                if status.writable_replica:
+                    raise Inconclusive(
+                        f"test writes would make the replica {member} diverge: {status.writable_replica}"
+                    )
+        names, token = self.system.members(), nonce("k8sha").replace("-", "_")
+        tables = [f"{token}_{number}" for number in range(len(names))]
+        self._tables.enter_context(self.system.temporary_tables(tables))
+        with Measurement() as measurement:
+            for name, table in zip(names, tables, strict=True):
+                connection = self.system.connect(name, table)
+                measurement.callback(connection.close)
+                ledger = Ledger.open(self.folder / f"{table}.jsonl")
+                self.members.append(MemberWrites(name, table, connection, ledger))
+                # One thread: a connection is not thread-safe, and a hung member blocks only its own writer.
+                measurement.add_ledger(ledger, connection, rate=RATE, threads=1)
+            self._stack = measurement.pop_all()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._stack.__exit__(kind, error, trace)
+
+    def drop_tables(self) -> None:
+        """Drops the tables, if they were created. Raises `K8shaError` if that fails."""
+        self._tables.close()
+
+    def taken(self) -> list[AcknowledgedWrite]:
+        """Returns all acknowledged writes, ordered by the time of acknowledgement."""
+        return sorted((write for member in self.members for write in member.taken()), key=lambda write: write.settled)
+
+    def await_control(self, within: float) -> None:
+        """Waits until the leader has acknowledged `MIN_WRITES` writes, and every other member has rejected one. Raises
+        `WaitTimeout`."""
+
+        def writes_accepted() -> bool:
+            for member in self.members:
+                if member.name == self.leader:
+                    count = len(member.taken())
+                    assert count >= MIN_WRITES, f"{member.name} is the leader, and accepted {count} writes"  # noqa: S101
+                else:
+                    assert any(map(_answered, member.attempts())), f"{member.name} is not responding"  # noqa: S101
+            return True
+
+        eventually(writes_accepted, what=f"writes to {self.system} are accepted", timeout=within)
+
+    def await_answers(self, since: float, within: float) -> None:
+        """Waits until every member has responded to a write sent after ``since``, and one has acknowledged such a
+        write. Gives up without an error after ``within`` seconds."""
+
+        def all_answered() -> bool:
+            acknowledged = any(write.invoked > since for write in self.taken())
+            return acknowledged and all(
+                any(a.invoked > since and _answered(a) for a in member.attempts()) for member in self.members
+            )
+
+        with suppress(WaitTimeout):
+            eventually(all_answered, what="every member has responded", timeout=within)
+
+    def resumed(self, since: float, *, elsewhere: bool, began: float | None = None) -> AcknowledgedWrite | None:
+        """Returns the first write that was acknowledged after a fault whose injection lasted from ``began`` to
+        ``since``.
+
+        It counts if another member acknowledged it or, unless ``elsewhere`` is set, if the old leader did after a
+        failed write. Writes that a terminating leader still accepts do not count.
+        """
+        began = since if began is None else began
+        for write in self.taken():
+            if write.invoked <= since:
+                continue
+            if write.member != self.leader or (not elsewhere and self._failed(began, write.invoked)):
+                return write
+        return None
+
+    def is_asked(self, since: float) -> bool:
+        """Whether a write was sent to the original leader after ``since``, with or without a response."""
+        return any(attempt.invoked > since for attempt in list(self._original_leader.ledger.attempts.values()))
+
+    def has_responded(self, since: float) -> bool:
+        """Whether the original leader has acknowledged or refused a write that was sent after ``since``."""
+        return any(attempt.invoked > since and _answered(attempt) for attempt in self._original_leader.attempts())
+
+    @property
+    def _original_leader(self) -> MemberWrites:
+        return next(member for member in self.members if member.name == self.leader)
+
+    def _failed(self, start: float, end: float) -> bool:
+        return any(
+            a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in self._original_leader.attempts()
+        )
+
+    def halt(self, since: float) -> Interval | None:
+        """Returns the longest write outage after ``since``, between two acknowledged writes. Returns None if no write
+        was acknowledged after ``since``.
+
+        The outage began no later than the first failure on the old leader, and ended no earlier than the last rejection
+        by the new one. An outage that lasted until the writes stopped has no upper bound.
+        """
+        writes = self.taken()
+        pairs = [(a, b) for a, b in pairwise(writes) if b.settled > since]
+        if not pairs:
+            return None
+        before, after = max(pairs, key=lambda pair: pair[1].settled - pair[0].invoked)
+        failures_by_member = {
+            member.name: [a for a in member.attempts() if a.outcome is not Outcome.OK] for member in self.members
+        }
+        failed = [a.settled or 0.0 for a in failures_by_member[before.member] if a.invoked > before.invoked]
+        refused = [a.invoked for a in failures_by_member[after.member] if a.invoked < after.invoked]
+        longest = after.settled - before.invoked
+        lower_bound = max(refused) - min(failed) if refused and failed else 0.0
+        last = writes[-1]
+        failing = [a for a in failures_by_member[last.member] if a.invoked > last.invoked]
+        if failing:
+            return Interval(max(0.0, min(lower_bound, longest), failing[-1].invoked - (failing[0].settled or 0.0)), inf)
+        return Interval(min(max(0.0, lower_bound), longest), longest)
+
+    def lost(self, inject: Interval) -> dict[str, Loss]:
+        """Returns the loss among the writes that each member acknowledged, by member. Omits members that acknowledged
+        none.
+
+        Raises `Inconclusive` if no write was acknowledged at all, and the errors of `read_table`.
+        """
+        read = self._reader()
+        losses = {
+            member.name: member.ledger.compare(read(member.place), inject=inject)
+            for member in self.members
+            if member.taken()
+        }
+        if not losses:
+            raise Inconclusive(f"{self.system} acknowledged no write, so none can be lost")
+        return losses
+
+    def rivals(self) -> tuple[AcknowledgedWrite, AcknowledgedWrite] | None:
+        return find_split_brain(self.taken())
+
+    def _reader(self) -> Callable[[str], list[Record]]:
+        """Reads from the primary. If two remain, it reads from the one that took over, as new clients would."""
+        writes = self.taken()
+        try:
+            if writes:
+                await_primary(self.system, SETTLE_TIMEOUT)
+        except WaitTimeout:
+            primaries = self.system.primaries()
+            successors = [write.member for write in writes if write.member != self.leader and write.member in primaries]
+            if not successors:
+                raise
+
+            def read(table: str) -> list[Record]:
+                with closing(self.system.connect(successors[-1], table)) as connection:
+                    return connection.read()
+
+            return read
+        return partial(read_table, self.system)
+
+    def overlap(self) -> Overlap | None:
+        """Returns how long two members acknowledged writes at the same time, or None if they never did.
+
+        Without terms, that is when one member's write lies between two writes of another that refused none in between.
+        """
+        writes = self.taken()
+        if all(write.term for write in writes):
+            if (rivals := self.rivals()) is None:
+                return None
+            first, second = rivals
+            return Overlap.between(first, [w for w in writes if (w.member, w.term) == (second.member, second.term)][-1])
+        periods = sorted((p for member in self.members for p in member.periods()), key=lambda p: p[0].settled)
+        for period in periods:
+            begin, end = period[0], period[-1]
+            for write in writes:
+                if write.member != begin.member and begin.settled < write.invoked and write.settled < end.invoked:
+                    return Overlap.between(write, end)
+        return None
+
+    def overlap_of_sides(self, partition: Interval) -> Overlap | None:
+        """Like `overlap`, for multi-primary replication: whether the original leader and the other members both
+        acknowledged writes during a partition between them."""
+        writes = [write for write in self.taken() if partition.lo < write.invoked and write.settled < partition.hi]
+        isolated = [write for write in writes if write.member == self.leader]
+        remaining = [write for write in writes if write.member != self.leader]
+        if isolated and remaining and remaining[0].settled < isolated[-1].invoked:
+            return Overlap.between(remaining[0], isolated[-1])
+        return None
+
+
+def _answered(attempt: Attempt) -> bool:
+    return attempt.outcome is not Outcome.INFO

@@ -1,0 +1,250 @@
+"""Injects a fault into the primary of each database during writes, and records what its clients see."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, field
+from operator import not_
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import is_serving
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases import faults
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import SETTLE_TIMEOUT
+from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.disaster_recovery.databases.services import await_write_services
+from pytest_k8sha.faults.chaos.engine import Observation
+from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes.interval import Interval
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites, Overlap
+    from pytest_k8sha.disaster_recovery.databases.engine import Replication
+    from pytest_k8sha.disaster_recovery.databases.operators import Database
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+
+REJOIN_TIMEOUT = 180.0
+"""The minimum seconds that a failed member gets to rejoin, and to be a synchronous replica again if there was one. It
+may have to copy all data, however short the failover objective is."""
+
+LOCK_MARGIN = REJOIN_TIMEOUT + 240.0
+"""Seconds that the check may take in addition to the time allowed for the failovers."""
+
+RESPONSE_TIMEOUT = 60.0
+"""Seconds for the first writes to be accepted, and for the failed member to respond again. Long enough to open two
+database sessions in a row."""
+
+REPLICA_TIMEOUT = 45.0
+"""Seconds for the replicas to receive a write before a fault. One may still be catching up after the previous fault."""
+
+MANAGER_TIMEOUT = 20.0
+"""Seconds before a fault for what promotes a replica to be able to do so."""
+
+OVERLAP_WATCH = 5.0
+"""Seconds that a partition lasts after another member has taken over, to see whether the old primary still writes."""
+
+MAX_PARTITION = 600.0
+"""The longest that a partition is held to outlast a database's own failure detection."""
+
+
+@dataclass(frozen=True)
+class FailoverRemedies:
+    """The remedies for a database product, whose name in reports is ``engine``: for a write ``outage`` that lasts too
+    long, and for ``data_loss`` or split brain."""
+
+    engine: str
+    outage: str = "run two members or more, and let an operator promote one automatically"
+    data_loss: str = "replicate each write before it is acknowledged"
+
+
+FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint("failover_remedies")
+
+
+@dataclass(eq=False)
+class Case:
+    """One database whose primary gets the fault ``action``. ``inject`` is the time of the fault on the monotonic clock,
+    or None without a fault. ``guarded`` says whether replication was synchronous before it."""
+
+    system: Database
+    writing: ConcurrentWrites
+    action: str
+    guarded: bool
+    inject: Interval | None = None
+    resumed: AcknowledgedWrite | None = None
+    problem: str = ""
+    replication: Replication | None = None
+    error: K8shaError | None = None
+    """Why the fault was not injected."""
+    effective: Interval | None = None
+    """From when the fault's effect was measured until it was undone."""
+    services: dict[str, str] = field(default_factory=dict)
+    """What was wrong with each write Service during a partition, after another member had taken over."""
+    failover_problem: str = ""
+    """Why a failover may have been impossible when the fault was injected."""
+
+    def __str__(self) -> str:
+        return str(self.system)
+
+    @property
+    def what(self) -> str:
+        return f"{self.writing.leader} {faults.DESCRIPTIONS[self.action]}"
+
+    @property
+    def remedies(self) -> FailoverRemedies:
+        matching = (remedies for remedies in FAILOVER_REMEDIES if str(self).startswith(f"{remedies.engine} "))
+        general, replication = next(matching, FailoverRemedies("")), self.replication
+        if replication is None:
+            return general
+        outage, data_loss = replication.outage_remedy or general.outage, replication.loss_remedy or general.data_loss
+        return FailoverRemedies(general.engine, outage, data_loss)
+
+    def order(self, demand: TrialThreshold) -> ExperimentSpec:
+        """Returns the experiment that kills or freezes the primary."""
+        return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(demand))
+
+    def await_replicas(self) -> None:
+        """Waits until the database is fit for a fault. Raises `K8shaError` unless it has one primary whose writes reach
+        every replica: otherwise the fault could destroy the only copy, and would show nothing about a failover."""
+        database = self.system
+        if lagging := database.lagging(REPLICA_TIMEOUT):
+            raise Inconclusive(f"no fault was injected: {', '.join(lagging)} did not replicate; see AVL-DBS-001")
+        if isinstance(database, PodDatabase):
+            try:
+                condition, problem = f"{database} can fail over", database.failover_problem
+                eventually(problem, what=condition, timeout=MANAGER_TIMEOUT, interval=1.0, accept=not_, describe=str)
+            except WaitTimeout as error:
+                self.failover_problem = error.last
+
+    def steady(self) -> Observation:
+        """Whether writes are as durable as before the fault, and the database can fail over again. A member whose pod
+        is ready may not have rejoined yet, or may replicate asynchronously at first."""
+        try:
+            could_fail_over = self.replication is not None and self.replication.failover
+            if could_fail_over and isinstance(self.system, PodDatabase) and self.system.replication().failover is False:
+                return Observation(holds=False, seen=f"{self} cannot fail over, but could before the fault")
+            durable = not self.guarded or self.system.is_synchronous()
+        except K8shaError as error:
+            # A split brain that outlasts the fault does not end by itself. The verdict reports it.
+            settled = self.effective is not None and clock.now() - self.effective.hi > SETTLE_TIMEOUT
+            permanent = isinstance(error, SplitBrain) and settled and self.overlap() is not None
+            return Observation(holds=permanent or None, seen=str(error))
+        durability = "as before" if durable else "on only one member, but on two before the fault"
+        return Observation(holds=durable, seen=f"{self} stores writes {durability}")
+
+    def overlap(self) -> Overlap | None:
+        """Returns how long there were two primaries that did not agree, or None if there never were."""
+        if not self.writing.multi_primary:
+            return self.writing.overlap()
+        separated = self.action in faults.PARTITIONS - {faults.FROM_API}
+        return self.writing.overlap_of_sides(self.effective) if separated and self.effective else None
+
+    def look(self) -> bool:
+        """Whether the database accepts writes again during the fault.
+
+        A frozen primary must also have been sent a write after the failover, because the check evaluates its response
+        once it resumes.
+        """
+        frozen = self.action == faults.FREEZE
+        if self.resumed is None and self.inject is not None:
+            self.resumed = self.writing.resumed(self.inject.hi, elsewhere=frozen, began=self.inject.lo)
+        return self.resumed is not None and (not frozen or self.writing.is_asked(self.resumed.settled))
+
+
+def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> None:
+    """Injects the faults concurrently. Each is undone when its database accepts writes again, or at the timeout. Errors
+    are stored in the cases, so that the other databases are still evaluated."""
+    if not cases:
+        return
+    with (
+        ClusterLock(cluster, "leaders", LOCK_MARGIN + 3 * threshold.within) as lock,
+        ThreadPoolExecutor(len(cases)) as pool,
+    ):
+        list(pool.map(lambda case: _run_case(cluster, case, threshold, lock), cases))
+
+
+def _rejoin_timeout(threshold: TrialThreshold) -> float:
+    return max(REJOIN_TIMEOUT, 2 * threshold.within)
+
+
+def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: ClusterLock) -> None:
+    recover_within = _rejoin_timeout(threshold)
+
+    def steady() -> Observation:
+        return Observation.all_of([_members_ready(cluster, case), case.steady()])
+
+    try:
+        with ExitStack() as fault:
+            injected: list[Interval] = []
+            for spec, engine in faults.experiments(
+                cluster, case.system, case.writing.leader, case.action, recover_within
+            ):
+                # Only the outermost experiment waits for the database, which cannot be steady during its fault.
+                experiment = Experiment(cluster, spec, engine, steady=None if injected else steady, within=lock)
+                fault.enter_context(experiment.running())
+                injected.append(Interval(*experiment.report.injected))
+            case.inject, verified = injected[0], clock.now()
+            if case.action == faults.DRAIN:
+                case.inject = Interval(injected[0].lo, verified)  # the evictions follow the cordon
+            try:
+                _hold(case, threshold, verified)
+            finally:
+                case.effective = Interval(verified, clock.now())
+    except K8shaError as error:
+        case.problem = str(error)
+        case.error = error if isinstance(error, (Blocked, NotEvaluated)) else None
+
+
+def _members_ready(cluster: Cluster, case: Case) -> Observation:
+    """After a drain, the node is steady long before the evicted members are."""
+    if case.action != faults.DRAIN:
+        return Observation(holds=True, seen="")
+    pods = {pod["metadata"]["name"]: pod for pod in cluster.resource("v1", "Pod").list(case.system.namespace)}
+    ready = sum(name in pods and is_serving(pods[name]) for name in case.system.members())
+    return Observation(ready >= len(case.writing.members), f"{ready} of {len(case.writing.members)} members are ready")
+
+
+def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
+    if case.action in faults.PARTITIONS:
+        _hold_partition(case, threshold, verified)
+        return
+    with suppress(WaitTimeout):
+        eventually(case.look, what=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
+
+
+def _hold_partition(case: Case, threshold: TrialThreshold, verified: float) -> None:
+    while not partition_is_over(case, threshold, verified, clock.now()):
+        clock.pause(0.2)
+    database, resumed = case.system, case.resumed
+    replaced = resumed is not None and resumed.member != case.writing.leader and not case.writing.multi_primary
+    if resumed and replaced and isinstance(database, PodDatabase):
+        case.services = await_write_services(database, lambda: [resumed.member])
+
+
+def partition_is_over(case: Case, threshold: TrialThreshold, since: float, now: float) -> bool:
+    """Whether a partition that took effect at ``since`` has shown its result. Sets ``case.resumed``.
+
+    It is over soon after another member has taken over and the old primary has responded. Otherwise it lasts longer
+    than the database needs to detect a failure: a second primary may still appear, or a hanging one may resume. With
+    multi-primary replication the other members write anyway, so that is no takeover.
+    """
+    detection = case.replication.detection if case.replication else None
+    watch = threshold.within if detection is None else min(1.5 * detection + 2 * OVERLAP_WATCH, MAX_PARTITION)
+    writes = [write for write in case.writing.taken() if write.invoked > since]
+    takeover = next((write for write in writes if write.member != case.writing.leader), None)
+    recent = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
+    case.resumed = takeover or recent
+    if takeover is None:
+        return now - since >= (watch if recent else max(watch, threshold.within))
+    decided = not case.writing.multi_primary and case.writing.has_responded(takeover.settled)
+    return now - takeover.settled >= OVERLAP_WATCH and (decided or now - since >= watch)

@@ -1,0 +1,187 @@
+"""Evaluates a failover trial: the write outage, two primaries at once, lost writes, and the Services."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.databases import faults
+from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+from pytest_k8sha.disaster_recovery.databases.services import SERVICE_TIMEOUT, await_write_services
+from pytest_k8sha.faults.chaos.experiment import Blocked
+from pytest_k8sha.faults.probes import thresholds
+from pytest_k8sha.faults.probes.interval import Interval
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
+    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+
+TABLE = "database failovers"
+
+UNKNOWN = "not measured"
+
+
+def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
+    """Adds the findings, and a row of the table `TABLE`."""
+    judge = judge.within(case.system.namespace)
+    if case.inject is None:
+        _judge_without_fault(judge, case)
+        return
+    row: dict[str, Any] = {"database": str(case), "fault": f"the primary {faults.DESCRIPTIONS[case.action]}"}
+    row["write outage (s)"] = _judge_outage(judge, case, case.inject, threshold)
+    if case.problem:
+        judge.unsure(f"{_subject(case)}: whole again", case.problem)
+    row["two primaries (s)"] = _judge_split_brain(judge, case)
+    row["lost writes"] = _judge_loss(judge, case, case.inject)
+    row["replication"] = f"{case.replication.mode} ({case.replication.setting})" if case.replication else UNKNOWN
+    _judge_services(judge, case)
+    judge.table(TABLE, [*judge.tables.get(TABLE, []), row])
+
+
+def _subject(case: Case) -> str:
+    """One check injects two partitions into a database that has an operator."""
+    return f"{case}, with its node" if case.action == faults.WITH_NODE else str(case)
+
+
+def _judge_without_fault(judge: Judge, case: Case) -> None:
+    if isinstance(case.error, Blocked):
+        remedy = "allow the eviction of one member at a time, and spread the members over nodes"
+        judge.bad(case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked")
+    elif isinstance(case.error, NotEvaluated):
+        judge.skip(_subject(case), case.problem)
+    else:
+        judge.unsure(_subject(case), case.problem or "its leader was not stopped")
+
+
+def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
+    subject = _subject(case)
+    if case.resumed is None:
+        judge.bad(
+            subject,
+            seen=f"{case.what}, and no member accepted a write within {threshold.within:g} s{_setting(case)}",
+            rule=f"writes are accepted again within {threshold.within:g} s ({threshold.source})",
+            remedy=case.remedies.outage,
+            code="writes-not-resumed",
+        )
+        return f"more than {threshold.within:g}"
+    observation = f"{case.what}, and {case.resumed.member} accepted writes"
+    if case.action in faults.PARTITIONS and case.resumed.member == case.writing.leader and case.effective:
+        observation += f"; no other member took over in {case.effective.hi - inject.hi:.0f} s"
+        cut_off = case.action != faults.FROM_API and case.replication and case.replication.replaced_if_partitioned
+        if cut_off or case.failover_problem:
+            reason = case.failover_problem or "one should have; check that a quorum remains without the primary's pod"
+            judge.unsure(subject, f"{observation}, so the trial does not show that a failover is safe: {reason}")
+            return UNKNOWN
+    judge.ok(subject, observation)
+    outage = case.writing.halt(inject.lo)
+    if outage is None:
+        return UNKNOWN
+    remedy = case.remedies.outage
+    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject)
+    return str(outage)
+
+
+def _setting(case: Case) -> str:
+    return f"; it uses {case.replication.mode} ({case.replication.setting})" if case.replication else ""
+
+
+def _judge_split_brain(judge: Judge, case: Case) -> str:
+    writes, subject = case.writing, _subject(case)
+    overlap, writer = case.overlap(), "group of primaries" if writes.multi_primary else "member"
+    observation = f"{len(writes.taken())} writes were acknowledged, by one {writer} at a time"
+    if overlap:
+        observation = (
+            f"{overlap.old} acknowledged a write {overlap.duration.lo:.1f} s after {overlap.new} had taken over"
+            f"{_setting(case)}"
+        )
+        judge.measure(f"{subject}: two primaries", overlap.duration.hi, "s", overlap.duration.lo, overlap.duration.hi)
+    judge.that(
+        overlap is None,
+        f"{subject}: one leader",
+        seen=observation,
+        rule="only one member accepts writes at a time",
+        remedy=case.remedies.data_loss,
+        name=subject,
+        code="split-brain",
+    )
+    return str(overlap.duration) if overlap else "0"
+
+
+def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
+    name = _subject(case)
+    subject = f"{name}: acknowledged writes"
+    try:
+        losses = case.writing.lost(inject)
+    except K8shaError as error:
+        judge.unsure(subject, str(error))
+        return UNKNOWN
+    count = sum(len(loss.lost) for loss in losses.values())
+    rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
+    altered = any(loss.altered for loss in losses.values())
+    observation = "; ".join(f"{member}: {loss}" for member, loss in losses.items())
+    verdict = Verdict.FAILED if altered or count else Verdict.PASSED
+    if count:
+        mode, setting = (case.replication.mode, f" ({case.replication.setting})") if case.replication else ("it", "")
+        writes = f"{count} acknowledged write{'' if count == 1 else 's'}"
+        observation = f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {observation}"
+        if rpo and not altered:
+            window = _lost_window(losses, inject)
+            verdict, observation = thresholds.verdict(window, rpo), f"{observation}; the lost writes span {window} s"
+    judge.measure(f"{name}: writes lost", count, "writes")
+    if verdict is Verdict.INCONCLUSIVE:
+        judge.unsure(subject, f"{observation}: the measurement is too coarse to tell")
+    else:
+        judge.that(
+            verdict is Verdict.PASSED,
+            subject,
+            seen=observation,
+            rule="every acknowledged write is still present and unchanged",
+            remedy=case.remedies.data_loss,
+            name=name,
+            code="data-altered" if altered else "writes-lost",
+        )
+    return f"{count} of {sum(loss.acknowledged for loss in losses.values())}"
+
+
+def _lost_window(losses: Mapping[str, Loss], inject: Interval) -> Interval:
+    windows = [loss.rpo(inject) for loss in losses.values() if loss.lost]
+    return Interval(max(window.lo for window in windows), max(window.hi for window in windows))
+
+
+def _judge_services(judge: Judge, case: Case) -> None:
+    """The trial writes to the members directly. Applications need their Service to follow the failover."""
+    database = case.system
+    if not isinstance(database, PodDatabase) or not case.resumed or case.resumed.member == case.writing.leader:
+        return
+    for name, problem in case.services.items():
+        observation = f"{case.what} and replaced; {SERVICE_TIMEOUT:g} s later {problem}"
+        judge.that(
+            not problem,
+            f"{_subject(case)}: Service {name} during the partition",
+            seen=observation if problem else "it leads to the new primary",
+            rule="a Service for writes leads only to the primary",
+            remedy="a partitioned member cannot remove its own role label: use a readiness probe that fails on a "
+            "member that is neither the primary nor replicating from it",
+            code="service-wrong-member",
+        )
+    try:
+        problems = await_write_services(
+            database, lambda: [member for member, status in database.statuses()[0].items() if status.primary]
+        )
+    except K8shaError as error:
+        judge.unsure(f"{_subject(case)}: Services", str(error))
+        return
+    for name, problem in problems.items():
+        judge.that(
+            not problem,
+            f"{_subject(case)}: Service {name}",
+            seen=f"after the failover {problem or 'it leads to the primary'}",
+            rule="a Service for writes leads to the primary",
+            remedy="select the primary by a label that the failover moves, not by the name of a pod",
+            code="service-wrong-member",
+        )

@@ -1,0 +1,72 @@
+"""Finds the databases of a cluster, with the registered operators and by discovery."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.disaster_recovery.databases import discovery
+from pytest_k8sha.disaster_recovery.databases.adapters import as_operator
+from pytest_k8sha.disaster_recovery.databases.database import ELECTION_TIMEOUT as ELECTION_TIMEOUT
+from pytest_k8sha.disaster_recovery.databases.database import Connection as Connection
+from pytest_k8sha.disaster_recovery.databases.database import Database as Database  # noqa: TC001 - a public name of this module
+from pytest_k8sha.disaster_recovery.databases.database import SplitBrain as SplitBrain
+from pytest_k8sha.disaster_recovery.databases.database import await_primary as await_primary
+from pytest_k8sha.disaster_recovery.databases.database import primary_of as primary_of
+from pytest_k8sha.disaster_recovery.databases.database import read_table as read_table
+from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
+
+
+class DatabaseOperator(Protocol):
+    """Finds the databases that one operator manages."""
+
+    @property
+    def engine(self) -> str:
+        """The name of the database product in reports, such as ``MySQL``."""
+
+    @property
+    def selector(self) -> str:
+        """The label selector of its pods. It is shown when no database is found."""
+
+    def discover(self, cluster: Cluster, namespaces: Collection[str]) -> Sequence[Database]:
+        """Returns the databases in the namespaces, or in all but the system namespaces if none is given."""
+
+
+DATABASE_OPERATORS: ExtensionPoint[DatabaseOperator] = ExtensionPoint("database_operators")
+
+
+def registered(extra: Iterable[object] = ()) -> list[DatabaseOperator]:
+    """Returns the registered operators followed by ``extra``, which may also have the protocol of earlier releases."""
+    return [as_operator(operator, Inconclusive) for operator in (*DATABASE_OPERATORS, *extra)]
+
+
+def discover(
+    cluster: Cluster, namespaces: Collection[str], entries: Iterable[NamedDatabase] = (), extra: Iterable[object] = ()
+) -> list[Database]:
+    """Returns the databases in the namespaces: those that the plan names, those that the registered operators and
+    ``extra`` find, and those in the remaining pods. A pod belongs to only one."""
+    managed = [database for operator in registered(extra) for database in operator.discover(cluster, namespaces)]
+    members = [_member_pods(database) for database in managed]
+    discovered = discovery.discover(cluster, namespaces, entries, set().union(*members))
+    assigned = {(database.namespace, member) for database in discovered for member in database.members()}
+    return [*(database for database, pods in zip(managed, members, strict=True) if not pods & assigned), *discovered]
+
+
+def _member_pods(database: Database) -> set[tuple[str, str]]:
+    """A plugin's database that cannot list its members is still returned, so that the checks report it."""
+    try:
+        return {(database.namespace, member) for member in database.members()}
+    except (K8shaError, AttributeError):
+        return set()
+
+
+def engines() -> str:
+    """Returns the names of the registered database products for a message, joined by "or"."""
+    return " or ".join(sorted({*(operator.engine for operator in registered()), *(e.name for e in DATABASE_ENGINES)}))

@@ -1,0 +1,331 @@
+"""A database whose members are pods. It implements `Database` for every `Engine`."""
+
+from __future__ import annotations
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import asdict, dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.kube.objects import controller, is_serving, labels_of, name_of
+from pytest_k8sha.clusters.undo_names import TABLES
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.databases.database import primary_of
+from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
+from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
+from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.rules.workloads.model import is_terminated
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+    from contextlib import AbstractContextManager
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.disaster_recovery.databases.database import Connection
+    from pytest_k8sha.disaster_recovery.databases.engine import Engine, Replication, Session, Status
+    from pytest_k8sha.faults.probes.writes import Record
+
+STATEMENT_TIMEOUT = 30.0
+"""Seconds for a request that is not part of a measurement."""
+
+TABLE_TIMEOUT = 10.0
+"""Seconds for new tables to reach the replicas. A table that is lost with the primary could accept no writes."""
+
+_BUILT_IN_OWNERS = frozenset({"StatefulSet", "ReplicaSet", "Deployment", "DaemonSet"})
+
+
+def group_of(pod: Object) -> str:
+    """Returns ``KIND/NAME`` of the pod's controller, or of the pod itself if it has none."""
+    owner = controller(pod)
+    return f"{owner['kind']}/{owner['name']}" if owner else f"Pod/{pod['metadata']['name']}"
+
+
+@dataclass
+class PodDatabase:
+    """One database, or one shard. ``containers`` maps each group of its pods (see `group_of`) to the container that
+    runs the server. If ``only`` is not empty, other pods of those groups are not members."""
+
+    cluster: Cluster
+    engine: Engine
+    namespace: str
+    name: str
+    containers: Mapping[str, str]
+    only: frozenset[str] = frozenset()
+    shard: str = ""
+    login: Login = field(default_factory=Login)
+    voters: frozenset[str] = frozenset()
+    """The pods that take part in a failover and hold none of its data."""
+    processes: frozenset[str] = frozenset()
+    """The process names that discovery saw in its containers."""
+    failover: bool | None = None
+    """Whether a lost primary is replaced automatically, if the user has declared it."""
+    rpo: float = 0.0
+    """The seconds of acknowledged writes that a failover may lose."""
+    wait_for_replicas: int = 0
+    """For how many replicas the application's clients wait before they count a write as acknowledged."""
+    in_plan: bool = False
+    """Whether the plan names it."""
+    delayed: frozenset[str] = frozenset()
+    """The replicas that are configured to apply writes late."""
+
+    def __str__(self) -> str:
+        name = f"{self.engine.name} {self.namespace}/{self.name}"
+        return f"{name}, shard {self.shard}" if self.shard else name
+
+    def pods(self) -> list[Object]:
+        """Returns the current pods of its members, sorted by name."""
+        pods = [
+            pod
+            for pod in self.cluster.resource("v1", "Pod").list(self.namespace)
+            if group_of(pod) in self.containers and not is_terminated(pod) and "job-name" not in labels_of(pod)
+        ]
+        names = {pod["metadata"]["name"]: pod for pod in pods}
+        return [names[name] for name in sorted(names) if name not in self.voters and name in (self.only or names)]
+
+    def members(self) -> list[str]:
+        return [pod["metadata"]["name"] for pod in self.pods()]
+
+    def other_shards(self) -> list[Object]:
+        """Returns the current pods of the other shards of the same database."""
+        if not self.shard:
+            return []
+        members, pods = self.members(), self.cluster.resource("v1", "Pod").list(self.namespace)
+        related = [pod for pod in pods if name_of(pod) in self.voters or group_of(pod) in self.containers]
+        return [pod for pod in related if name_of(pod) not in members]
+
+    def container(self, member: str) -> str:
+        if len(names := set(self.containers.values())) == 1:
+            return names.pop()
+        return self.containers[group_of(self.cluster.resource("v1", "Pod").get(member, self.namespace))]
+
+    def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> Session:
+        """Returns a session with one member. The caller closes it."""
+        return self.engine.connect(
+            Server(self.cluster, self.namespace, member, self.container(member), self.login), timeout
+        )
+
+    def statuses(self) -> tuple[dict[str, Status], dict[str, str]]:
+        """Returns the status of each member that responds, and the error of each that does not."""
+
+        def ask(member: str) -> Status | str:
+            try:
+                with closing(self.session(member)) as session:
+                    return session.status()
+            except K8shaError as error:
+                return str(error)
+
+        members = self.members()
+        with ThreadPoolExecutor(8) as pool:
+            answers = dict(zip(members, pool.map(ask, members), strict=True))
+        errors = {member: answer for member, answer in answers.items() if isinstance(answer, str)}
+        return {member: answer for member, answer in answers.items() if not isinstance(answer, str)}, errors
+
+    def primaries(self) -> list[str]:
+        """Primaries that agree on each write count as one, and the first stands for them."""
+        statuses, errors = self.statuses()
+        primaries: dict[str, str] = {}
+        for member, status in statuses.items():
+            if status.primary:
+                primaries.setdefault(status.component or member, member)
+        if errors and not primaries:
+            raise Inconclusive("; ".join([f"{self}: no member is the leader", *errors.values()]))
+        return list(primaries.values())
+
+    def replication(self) -> Replication:
+        """Returns how the primary replicates. ``failover`` is None if something may promote a replica."""
+        with closing(self.session(primary_of(self))) as session:
+            replication = session.replication()
+        if self.failover is not None:
+            return replace(replication, failover=self.failover)
+        if replication.failover is None and not self._may_be_managed():
+            return replace(replication, failover=False)
+        return replication
+
+    def is_synchronous(self) -> bool:
+        with closing(self.session(primary_of(self))) as session:
+            return session.replication().synchronous
+
+    def exemption(self) -> str:
+        """Returns why it needs no replica and gets no fault, as a cache does not. Empty for a database."""
+        return ""
+
+    def has_operator(self) -> bool:
+        """Whether a custom resource owns its pods, directly or through their workload."""
+        for pod in self.pods()[:1]:
+            owner = controller(pod)
+            while owner.get("kind") in _BUILT_IN_OWNERS and owner["apiVersion"] == "apps/v1":
+                workload = self.cluster.resource("apps/v1", owner["kind"]).find(owner["name"], self.namespace)
+                owners = workload["metadata"].get("ownerReferences") if workload else None
+                owner = owners[0] if owners else {}
+            return bool(owner)
+        return False
+
+    def managers(self) -> list[str]:
+        """Returns the other pods that take part in a failover: the voters, and those that match `Engine.managers`."""
+        pattern, members = self.engine.managers, self.members()
+        return [
+            name
+            for pod in self.cluster.resource("v1", "Pod").list(self.namespace)
+            if (name := pod["metadata"]["name"]) not in members
+            and (name in self.voters or (pattern and re.search(pattern, _programs(pod), re.IGNORECASE)))
+        ]
+
+    def failover_problem(self) -> str:
+        """Returns why what promotes a replica may be unable to do so now, or an empty string."""
+        managers, pods = self.managers(), self.cluster.resource("v1", "Pod").list(self.namespace)
+        expected = [pod for pod in pods if not is_terminated(pod) and controller(pod).get("kind") != "Job"]
+        names = [name_of(pod) for pod in expected if name_of(pod) in managers and not is_serving(pod)]
+        return f"these pods take part in a failover and are not ready: {', '.join(names)}" if names else ""
+
+    def _may_be_managed(self) -> bool:
+        if self.has_operator() or self.managers():
+            return True
+        scripts = [
+            json.dumps(item.get("data")) for item in self.cluster.resource("v1", "ConfigMap").list(self.namespace)
+        ]
+        texts = [*self.processes, *map(_programs, self.pods()), *scripts]
+        return bool(self.engine.managers) and any(re.search(self.engine.managers, t, re.IGNORECASE) for t in texts)
+
+    def temporary_tables(self, names: Sequence[str]) -> AbstractContextManager[object]:
+        with ExitStack() as tables:
+            tables.enter_context(self._tables(names))
+            self.lagging(TABLE_TIMEOUT)  # its write follows the tables
+            return tables.pop_all()
+
+    @contextmanager
+    def _tables(self, names: Sequence[str]) -> Iterator[str]:
+        """Creates the tables on the primary, and yields its name."""
+        primary = primary_of(self)
+        entry = undo.begin(self.cluster, f"tables of {self}", way=self.drop_tables_undo(names))
+        try:
+            with closing(self.session(primary)) as session:
+                for name in names:
+                    session.create(name)
+            yield primary
+        except BaseException:
+            with suppress(K8shaError):  # the journal entry remains, so this is retried at the end of the run
+                self.drop_tables(names)
+                undo.end(self.cluster, entry)
+            raise
+        self.drop_tables(names)
+        undo.end(self.cluster, entry)
+
+    def drop_tables(self, names: Sequence[str]) -> None:
+        """Drops the tables on every primary. Raises `K8shaError` if there are members and none is a primary."""
+        primaries = self.primaries()
+        if not primaries and self.members():
+            raise EnvironmentFailure(f"{self} has no primary, so its test tables cannot be dropped: {', '.join(names)}")
+        for primary in primaries:
+            with closing(self.session(primary)) as session:
+                for name in names:
+                    session.drop(name)
+
+    def drop_tables_undo(self, tables: Sequence[str]) -> dict[str, Any]:
+        """Returns the journal's undo step for `drop_journalled_tables`."""
+        return {
+            "of": TABLES,
+            "engine": self.engine.name,
+            "namespace": self.namespace,
+            "name": self.name,
+            "containers": dict(self.containers),
+            "only": sorted(self.only),
+            "login": asdict(self.login),
+            "tables": list(tables),
+        }
+
+    def connect(self, member: str, table: str) -> Connection:
+        return TableConnection(self, member, table)
+
+    def lagging(self, timeout: float) -> dict[str, str]:
+        table = nonce("k8sha").replace("-", "_")
+        with self._tables([table]) as primary:
+            with closing(self.session(primary, TIMEOUT)) as session:
+                try:
+                    session.write(table, 0, b"k8sha")
+                except Inconclusive:  # the primary may be waiting for the replicas that are being checked
+                    outcome = Outcome.INFO
+                else:
+                    outcome = Outcome.OK
+            deadline, replicas = clock.Deadline(timeout), [member for member in self.members() if member != primary]
+            with ThreadPoolExecutor(8) as pool:
+                problems = list(pool.map(lambda replica: self._lag(replica, table, deadline), replicas))
+        note = "" if outcome is Outcome.OK else f"; the primary did not acknowledge the write within {TIMEOUT:g} s"
+        return {replica: problem + note for replica, problem in zip(replicas, problems, strict=True) if problem}
+
+    def _lag(self, replica: str, table: str, deadline: clock.Deadline) -> str:
+        """Raises `K8shaError` if the replica's pod is ready and its server cannot be asked."""
+        with closing(self.session(replica)) as session:
+
+            def has_record() -> bool:
+                try:
+                    return not session.replication_problem() if replica in self.delayed else bool(session.read(table))
+                except K8shaError as error:
+                    raise AssertionError(str(error)) from error  # the table has not arrived, or the server is starting
+
+            with suppress(WaitTimeout):
+                eventually(has_record, what=replica, timeout=max(deadline.left, 0.1))
+                return ""
+            pod = self.cluster.resource("v1", "Pod").find(replica, self.namespace)
+            try:
+                reason = session.replication_problem()
+            except K8shaError as error:
+                if pod and is_serving(pod):
+                    raise
+                return f"its pod is not ready: {error}"
+        return "it has not received a new write" + (f": {reason}" if reason else "")
+
+
+class TableConnection:
+    """Implements `Connection` with a `Session`."""
+
+    def __init__(self, database: PodDatabase, member: str, table: str) -> None:
+        self._database, self._member, self._table = database, member, table
+        self._session = database.session(member, TIMEOUT)
+        self._terms: dict[int, str] = {}
+
+    def write(self, seq: int, payload: bytes) -> Outcome:
+        try:
+            self._terms[seq] = self._session.write(self._table, seq, payload)
+        except SqlRefused:
+            return Outcome.FAIL
+        except K8shaError:
+            return Outcome.INFO
+        return Outcome.OK
+
+    def read(self) -> list[Record]:
+        with closing(self._database.session(self._member)) as session:  # it may take longer than a write
+            return session.read(self._table)
+
+    def status(self) -> Status:
+        return self._session.status()
+
+    def term(self, seq: int) -> str:
+        return self._terms.get(seq, "")
+
+    def close(self) -> None:
+        self._session.close()
+
+
+def drop_journalled_tables(cluster: Cluster, step: Mapping[str, Any]) -> None:
+    """Drops the tables of a killed run. ``step`` comes from `PodDatabase.drop_tables_undo`."""
+    engine = next((engine for engine in DATABASE_ENGINES if engine.name == step["engine"]), None)
+    if engine is None:
+        raise EnvironmentFailure(f"no installed system supports {step['engine']}", remedy="install it again")
+    only, login = frozenset(step["only"]), Login(**step["login"])
+    database = PodDatabase(cluster, engine, step["namespace"], step["name"], step["containers"], only, login=login)
+    database.drop_tables(step["tables"])
+
+
+def _programs(pod: Object) -> str:
+    """Returns the images, names and commands of the pod's containers as text."""
+    containers = [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
+    return "\n".join(
+        " ".join([c["name"], c.get("image", ""), *(c.get("command") or []), *(c.get("args") or [])]) for c in containers
+    )

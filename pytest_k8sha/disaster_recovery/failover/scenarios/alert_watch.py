@@ -1,0 +1,42 @@
+"""The protocol for watching the alerts that a plan expects while a cluster is down. A system provides the watcher."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextlib import AbstractContextManager
+    from pathlib import Path
+
+    from pytest_k8sha.disaster_recovery.failover.plan import Alerts
+    from pytest_k8sha.faults.probes.outage import Fault
+
+
+class AlertWatcher(Protocol):
+    """Records the alerts during a scenario. The checks of its system evaluate the record."""
+
+    def await_told(self, loss: Fault) -> None:
+        """Waits until every alert has notified a receiver or reached its time limit."""
+
+    def await_ended(self, given: Fault) -> None:
+        """Waits until every alert is resolved or has reached its time limit."""
+
+
+@dataclass(frozen=True)
+class AlertSource:
+    """Watches the alerts of plans that set ``alerts.KEY``. ``watch`` gets that part of the plan, and its folder."""
+
+    key: str
+    watch: Callable[[Alerts, Path], AbstractContextManager[AlertWatcher]]
+
+
+ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint("alert_sources")
+
+
+def watch_alerts(alerts: Alerts, folder: Path) -> AbstractContextManager[AlertWatcher]:
+    """Returns a watcher for the alerts of a plan in ``folder``. It runs during a ``with`` block."""
+    return next(source for source in ALERT_SOURCES if getattr(alerts, source.key, None)).watch(alerts, folder)

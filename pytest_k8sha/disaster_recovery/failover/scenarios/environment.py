@@ -1,0 +1,202 @@
+"""The environment of a failover drill: the clusters, the plan, and its mechanism."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.identity import distinct
+from pytest_k8sha.clusters.undo_names import HOME, PATCH
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Guarded, MechanismFailed, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
+from pytest_k8sha.disaster_recovery.failover.plan import load
+from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
+from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher, watch_alerts
+from pytest_k8sha.disaster_recovery.failover.scenarios.ledger_detection import missing_ledger
+from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import ReadTraffic
+from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic
+from pytest_k8sha.faults.probes.outage import Fault
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from contextlib import AbstractContextManager
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, Status
+    from pytest_k8sha.disaster_recovery.failover.plan import Plan
+    from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import Losing, Part
+
+_READY_TIMEOUT = 60.0
+"""Seconds for a standby to become ready again after a fault."""
+
+
+@dataclass
+class DrillEnvironment:
+    """``path`` is the plan file; ``folder`` holds the files that the scenarios write."""
+
+    clusters: Mapping[str, Cluster]
+    plan: Plan
+    mechanism: Mechanism
+    path: Path
+    folder: Path
+
+    @classmethod
+    def open(cls, fleet: Mapping[str, Cluster], path: Path, folder: Path) -> DrillEnvironment:
+        """Loads the plan at ``path``.
+
+        Raises `FileProblems` if it is invalid, and what `distinct` raises if two members may be the same cluster: a
+        cluster cannot fail over to itself.
+        """
+        plan, path = load(path, fleet), path.absolute()
+        clusters = {name: fleet[name] for name in plan.names}
+        distinct(clusters)
+        return cls(clusters, plan, Guarded(mechanism(plan, path.parent, clusters), clusters), path, folder)
+
+    @property
+    def base(self) -> Path:
+        """The folder of the plan file. Paths in the plan are relative to it."""
+        return self.path.parent
+
+    @property
+    def first(self) -> str:
+        """The name of the primary member."""
+        return self.plan.names[0]
+
+    @property
+    def second(self) -> str:
+        """The name of the standby that takes over."""
+        return self.plan.names[1]
+
+    def experiment(self, name: str, part: Part) -> Losing:
+        """Returns the experiment that makes a part of the member ``name`` fail."""
+        return cluster_faults.experiment(self.clusters[name], self.plan.members[name], part, self.base)
+
+    @cached_property
+    def no_ledger(self) -> str:
+        """Why the service gets only reads; empty if it accepts writes. Raises the same as `missing_ledger`."""
+        return missing_ledger(self.plan.service, self.clusters[self.first])
+
+    def traffic(self) -> Traffic:
+        """Returns the traffic of users, and of the clients that connect directly to the two members."""
+        if self.no_ledger:
+            return ReadTraffic(self.plan, self.mechanism, self.folder, self.clusters[self.first])
+        direct_urls = {name: url for name in (self.first, self.second) if (url := self.plan.members[name].url)}
+        return Traffic(self.plan.service, direct_urls, self.folder, self.clusters[self.first])
+
+    def alarm(self, part: Part) -> AbstractContextManager[AlertWatcher | None]:
+        """Returns a watch on the plan's alerts. They apply only to the loss of a whole cluster."""
+        alerts = self.plan.alerts
+        return watch_alerts(alerts, self.base) if alerts and part is cluster_faults.CLUSTER else nullcontext()
+
+    @contextmanager
+    def served(self) -> Iterator[Traffic]:
+        """Runs traffic, and yields once the standby is ready under that load: one that lags cannot take over.
+
+        Raises the same as `ready`.
+        """
+        with self._warmed_up() as traffic:
+            # If the block does not complete its failback, this journal entry says how to move users back.
+            patched = self.plan.mechanism.object
+            cluster = self.clusters[patched.cluster if patched else self.first]
+            undo_spec = {"of": PATCH if patched else HOME, "plan": str(self.path)}
+            entry = undo.begin(cluster, f"the users of {self.first}", way=undo_spec, apart=patched is None)
+            yield traffic
+            undo.end(cluster, entry)
+
+    @contextmanager
+    def _warmed_up(self) -> Iterator[Traffic]:
+        """Yields traffic that only the primary has served: a failover before the fault would look like split brain."""
+        for _ in range(2):
+            self.ready()
+            with self.traffic() as traffic:
+                stayed = self.mechanism.status().active == self.first
+                self.ready()
+                if stayed and self.mechanism.status().active == self.first:
+                    yield traffic
+                    return
+        self.ready()
+        raise Inconclusive(
+            f"the service left {self.first} twice before any fault, so a failover cannot be tested",
+            remedy=f"see why the mechanism's health checks of {self.first} fail under the drill's traffic",
+        )
+
+    def ready(self) -> None:
+        """Waits until the primary is active and a standby is ready. Fails back first if necessary.
+
+        Raises `Inconclusive` on timeout: a failover from a broken state proves nothing.
+        """
+        if self.mechanism.status().active != self.first:
+            self.back()
+        try:
+            self.fit(calm=True)
+        except WaitTimeout as error:
+            raise Inconclusive(f"a failover cannot be tested in this state: {error}") from error
+
+    def fit(self, *, calm: bool) -> None:
+        """Waits until a standby is ready and, with ``calm``, the failover cooldown has passed. Raises `WaitTimeout`."""
+
+        def accept(status: Status) -> bool:
+            return status.ready and (status.calm or not calm)
+
+        eventually(
+            self.mechanism.status, what="another member is ready to take over", timeout=_READY_TIMEOUT, accept=accept
+        )
+
+    def back(self) -> Return:
+        """Fails back to the primary (see `back`)."""
+        return back(self.plan, self.mechanism)
+
+
+@dataclass(frozen=True)
+class Return:
+    """A failback: when the accepted command was sent, and why the mechanism refused if a switch was needed instead."""
+
+    fault: Fault
+    refused: str = ""
+
+
+def back(plan: Plan, how: Mechanism) -> Return:
+    """Fails back to the primary. If the mechanism refuses for ``objectives.failback`` seconds, switches instead.
+
+    Raises `Inconclusive` if neither command is accepted.
+    """
+    ordered_at, first = 0.0, plan.names[0]
+
+    def request_failback() -> bool:
+        nonlocal ordered_at
+        ordered_at = clock.now()
+        how.failback()
+        return True
+
+    refusal = ""
+    try:
+        eventually(request_failback, what="the failback is accepted", timeout=plan.objectives.failback, growth=1.0)
+    except (WaitTimeout, MechanismFailed) as error:
+        refusal, ordered_at = str(error), clock.now()
+        try:
+            how.switch(first)
+        except (SwitchRefused, MechanismFailed) as second:
+            raise Inconclusive(f"cannot fail back to {first}: {refusal}; {second}") from error
+    return Return(Fault("failback", ordered_at, clock.now()), refusal)
+
+
+def home(path: Path, clusters: Mapping[str, Cluster] | None = None) -> None:
+    """Fails back to the primary of the plan at ``path``, unless it is active. ``clusters`` is as for `mechanism`.
+
+    Raises the same as `back`, and `FileProblems` and `MechanismFailed`.
+    """
+    plan = load(path)
+    patched = mechanism(plan, path.parent, clusters)
+    if patched.status().active != plan.names[0]:
+        back(plan, patched)
+
+
+# Names of earlier releases.
+Stage = DrillEnvironment

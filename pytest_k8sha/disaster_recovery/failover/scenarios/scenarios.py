@@ -1,0 +1,278 @@
+"""The failover scenarios. Each runs its steps under traffic and returns the observations as a `Trial`.
+
+The checks that evaluate a trial are in `pytest_k8sha.suites.failover`.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import ANSWERS, PATH, SERVERS
+from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch
+from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
+from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import MIN_RESPONSES
+from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial as Trial
+from pytest_k8sha.disaster_recovery.failover.scenarios.trial import return_time
+from pytest_k8sha.faults.probes import summary as probes_summary
+from pytest_k8sha.faults.probes.outage import Fault, span
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import Part
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment, Return
+    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic
+
+SECOND_FAULT_RATIO = 2.0
+"""A second fault must last this many times as long as the first failover took, to be able to trigger another one."""
+
+_MARGIN = 2.0
+"""Seconds to wait beyond an objective, so that it is certainly missed."""
+
+
+def lose(stage: DrillEnvironment, part: Part) -> Trial:
+    """Breaks a part of the primary, waits for a failover or the RTO, restores the part, and fails back.
+
+    Before restoring, also waits until the plan's alerts have notified a receiver or are late. Raises what
+    `Experiment.running` and `DrillEnvironment.ready` raise.
+    """
+    timeout = stage.plan.objectives.rto + stage.plan.service.timeout + _MARGIN
+    loss_during_fault, read_back_at, experiment = None, 0.0, stage.experiment(stage.first, part)
+    with stage.served() as traffic, stage.alarm(part) as alert_watch, Watch(stage.mechanism) as watch:
+        with experiment.running():
+            fault = traffic.measurement.mark(experiment.fault)
+            with suppress(WaitTimeout):  # the samples show how long the outage lasted
+                traffic.until(lambda: traffic.taken_over(stage.first, fault), timeout, "another member serves users")
+            taken_over = traffic.taken_over(stage.first, fault)
+            if stage.no_ledger:
+                read_back_at = clock.now() if taken_over else 0.0
+            elif traffic.served(fault) or _moved(stage, traffic):  # else there is no member to read from
+                with suppress(WaitTimeout):
+                    loss_during_fault = traffic.loss(traffic.users, span(fault))
+                    read_back_at = clock.now()
+            if alert_watch:
+                alert_watch.await_told(fault)
+            # Later errors are caused by the restore, not by the fault.
+            restored = traffic.measurement.mark(Fault(f"{stage.first} is given back", clock.now()))
+        fault.undone = restored.end = clock.now()
+        watch.end()
+        failback = _fail_back(stage, traffic)
+        if alert_watch:
+            alert_watch.await_ended(restored)
+    # A cut network delays requests, so responses after the restore say nothing about the partition.
+    cut = restored.start if part in {PATH, ANSWERS} else inf
+    details = {
+        "reports": [experiment.report],
+        "returned": failback,
+        "given": restored,
+        "away": loss_during_fault,
+        "alarm": alert_watch,
+    }
+    trial = _collect_trial(stage, traffic, part.title, cut, read=read_back_at, watch=watch, **details)
+    # Users may not notice the loss of the API servers. Every other fault must affect them, and one request that failed
+    # by chance does not show that.
+    serving = {a.member for a in trial.acks["users"] if trial.inject.hi < a.invoked and a.settled < restored.start}
+    harmless = not trial.felt(until=restored.start) or trial.recovery().hi <= stage.plan.objectives.rto
+    stayed = not taken_over and stage.first in serving if stage.no_ledger else serving <= {stage.first}
+    if part is not SERVERS and harmless and trial.by_status and (stayed or not trial.felt(until=restored.start)):
+        raise Inconclusive(
+            f"{part.title}: the responses do not show that users left {stage.first}", remedy=NAME_THE_MEMBER
+        )
+    if part is not SERVERS and stayed and harmless:
+        raise Inconclusive(
+            f"{part.title}: {stage.first} kept serving users, so no failover was tested",
+            remedy="make the plan's fault affect the path that user requests take",
+        )
+    return trial
+
+
+def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
+    """Runs a ``switch`` to the standby or a ``drain`` of the primary, without a fault, and then fails back.
+
+    Traffic continues after the allowed pause, to reveal users who were not moved.
+    """
+    pause, share = stage.plan.objectives.pause, stage.plan.members[stage.first].weight
+    command, member = (
+        (stage.mechanism.switch, stage.second) if action == "switch" else (stage.mechanism.drain, stage.first)
+    )
+    with stage.served() as traffic:
+        with traffic.measurement.fault(f"{action} is ordered") as mark:
+            answer = _send_command(command, member)
+        _await_responses(traffic, span(mark.fault).hi + pause, pause + stage.plan.service.timeout + _MARGIN)
+        failback = _fail_back(stage, traffic)
+    trial = _collect_trial(stage, traffic, f"{action} is ordered", returned=failback, **answer)
+    trial.shared = action == "switch" and (bool(share) or trial.balanced)
+    return trial
+
+
+def refuse(stage: DrillEnvironment) -> Trial:
+    """Stops the standby's API servers, and requests a switchover to it."""
+    timeout = stage.plan.objectives.pause + stage.plan.service.timeout + _MARGIN
+    experiment = stage.experiment(stage.second, SERVERS)
+    with stage.served() as traffic:
+        with experiment.running() as live:
+            with traffic.measurement.fault(f"{stage.second}, which is sick, is ordered to serve") as mark:
+                answer = _send_command(stage.mechanism.switch, stage.second)
+            if "refused" not in answer:  # the switchover may be in progress
+                live.hold(stage.plan.objectives.pause)
+            with suppress(WaitTimeout):
+                traffic.until(lambda: traffic.served(mark.fault), timeout, "users are served")
+            # Later errors are caused by the restore, not by the switchover.
+            restored = traffic.measurement.mark(Fault(f"{stage.second} is given back", clock.now()))
+        restored.end = clock.now()
+        failback = _fail_back(stage, traffic)
+    return _collect_trial(stage, traffic, mark.fault.name, reports=[experiment.report], returned=failback, **answer)
+
+
+def flap(stage: DrillEnvironment) -> Trial:
+    """Cuts off the primary until the standby has taken over, restores the network, and then cuts off the standby.
+
+    The second fault lasts longer than the first failover took, but ends within the cooldown.
+    """
+    objectives = stage.plan.objectives
+    first_loss, second_loss = stage.experiment(stage.first, PATH), stage.experiment(stage.second, PATH)
+    with stage.served() as traffic:
+        with first_loss.running():
+            fault = traffic.measurement.mark(first_loss.fault)
+            with suppress(WaitTimeout):
+                traffic.until(
+                    lambda: traffic.served(fault),
+                    objectives.rto + stage.plan.service.timeout + _MARGIN,
+                    "users are served again",
+                )
+        takeover, second_fault_ratio = _first_write(traffic, stage.second, fault), 0.0
+        if takeover and _standby_ready(stage):  # without a ready standby, no cooldown is needed to stay
+            took = takeover - fault.start
+            with second_loss.running():
+                second_fault = traffic.measurement.mark(second_loss.fault)
+                left = objectives.calm - (clock.now() - takeover)
+                hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
+                with suppress(WaitTimeout):  # the expected outcome
+                    traffic.until(
+                        lambda: _first_write(traffic, stage.first, second_fault), hold, "the primary writes again"
+                    )
+                second_fault_ratio = (clock.now() - second_fault.start) / took
+            with suppress(WaitTimeout):
+                traffic.until(lambda: traffic.served(second_fault), objectives.rto, "users are served again")
+        failback = _fail_back(stage, traffic)
+    reports = [first_loss.report, *([second_loss.report] if second_fault_ratio else [])]
+    return _collect_trial(
+        stage, traffic, "the network flaps", reports=reports, returned=failback, held=second_fault_ratio
+    )
+
+
+def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]:
+    """Sends a command. Returns ``refused`` or ``failed`` with the reason; empty if it was accepted."""
+    try:
+        command(member)
+    except SwitchRefused as error:
+        return {"refused": str(error)}
+    except MechanismFailed as error:
+        return {"failed": str(error)}
+    return {}
+
+
+def _standby_ready(environment: DrillEnvironment) -> bool:
+    """Whether a standby becomes ready in time."""
+    try:
+        environment.fit(calm=False)
+    except WaitTimeout:
+        return False
+    return True
+
+
+def _moved(environment: DrillEnvironment, traffic: Traffic) -> bool:
+    return any(ack.member == environment.second for ack in traffic.answers())
+
+
+def _first_write(traffic: Traffic, member: str, since: Fault) -> float:
+    """Returns when a member first acknowledged a user write that was sent after a fault; 0 if it has not."""
+    return min((a.settled for a in traffic.answers() if a.member == member and a.invoked > since.start), default=0.0)
+
+
+def _fail_back(environment: DrillEnvironment, traffic: Traffic) -> Return | None:
+    """Fails back under the same traffic, which then continues briefly."""
+    failback, began = None, clock.now()
+    if environment.mechanism.status().active != environment.first:
+        failback = environment.back()
+        began = clock.now()
+        traffic.measurement.mark(failback.fault)
+        with suppress(WaitTimeout):
+            traffic.until(
+                lambda: traffic.served(failback.fault), environment.plan.objectives.pause + _MARGIN, "users are served"
+            )
+    _await_responses(traffic, began, 10.0)
+    return failback
+
+
+def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
+    """Waits for `MIN_RESPONSES` responses to requests sent after ``since``. A timeout shows in the samples."""
+    with suppress(WaitTimeout):
+        traffic.until(
+            lambda: len([a for a in traffic.answers() if a.invoked > since]) >= MIN_RESPONSES,
+            timeout,
+            "the pause is over, and users are served",
+        )
+
+
+def _collect_trial(
+    environment: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any
+) -> Trial:
+    """Collects the observations after the traffic has ended. ``cut`` is when the primary's partition ended, if any."""
+    faults = traffic.probe.faults
+    reads, writes = traffic.probe.outage(), traffic.write_outage()
+    losses, unread = {}, ""
+    try:
+        losses = traffic.losses(span(faults[0]))
+    except K8shaError as error:
+        unread = str(error)
+    acks = {name: group.acks() for name, group in traffic.sorts.items()} | {"users": traffic.answers()}
+    details |= {"no_ledger": environment.no_ledger, "by_status": traffic.by_status, "rate": traffic.rate}
+    summary = probes_summary.summary(traffic.probe, reads, title)
+    late = _stale_member_responses(
+        environment, traffic, return_time(environment.first, acks, details.get("returned")), cut
+    )
+    return Trial(
+        title,
+        environment.first,
+        environment.second,
+        faults,
+        reads,
+        writes,
+        acks,
+        losses,
+        unread,
+        summary,
+        late=late,
+        **details,
+    )
+
+
+def _stale_member_responses(
+    environment: DrillEnvironment, traffic: Traffic, failback_at: float, cut: float
+) -> dict[str, int]:
+    """Counts each member's responses to direct writes after it lost the write role: the primary at the failover, the
+    standby at the failback.
+
+    For a partitioned member only responses during the partition count: its direct clients may have kept writing then,
+    and afterwards it knows that it was replaced.
+    """
+    users, late = traffic.answers(), {}
+    for demoted, since, until, reachable_until in (
+        (environment.first, 0.0, failback_at, cut),
+        (environment.second, failback_at, inf, inf),
+    ):
+        takeover = min((a.settled for a in users if a.member != demoted and since < a.invoked < until), default=inf)
+        if takeover < inf:
+            direct_clients = traffic.neighbours.get(demoted)
+            late[demoted] = direct_clients.answered(takeover, min(until, reachable_until)) if direct_clients else 0
+    return late
+
+
+# Names of earlier releases.
+ordered = planned_switch

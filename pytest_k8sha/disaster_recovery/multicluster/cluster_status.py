@@ -1,0 +1,361 @@
+"""Reads the status of one cluster, with read-only requests that all have a timeout."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass, field
+from email.utils import parsedate_to_datetime
+from fractions import Fraction
+from functools import cache
+from statistics import median
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from pytest_k8sha.clusters.kube import credentials, kubeconfig
+from pytest_k8sha.clusters.kube.objects import is_terminated, value_at
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
+from pytest_k8sha.faults.probes import tls_handshake
+from pytest_k8sha.faults.probes.control_plane import age, parse_health
+from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.workloads import node_lifecycle
+from pytest_k8sha.rules.workloads.model import controller, is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+Object = dict[str, Any]
+
+LATENCY_SAMPLES = 5
+"""The number of requests that measure the latency, after a first one that opens the connection."""
+
+PAGE = 500
+NAMESPACE = "default"
+"""The namespace in which permissions on namespaced resources are checked."""
+NAMESPACED = (
+    ("", "pods"),
+    ("", "services"),
+    ("", "configmaps"),
+    ("", "secrets"),
+    ("apps", "deployments"),
+    ("rbac.authorization.k8s.io", "rolebindings"),
+)
+CLUSTER_WIDE = (("", "namespaces"), ("", "nodes"))
+"""The resources of the permission table, as (group, resource)."""
+
+IDENTITY, HEALTH, NODES = "identity", "health", "nodes and resources"
+"""Parts of a status, as named in `ClusterStatus.unread`."""
+
+LEADERS = ("kube-controller-manager", "kube-scheduler")
+"""Components that elect a leader, by a Lease of the same name in kube-system."""
+
+LEADERLESS = 30.0
+"""Seconds without a renewal after which there is no leader: a Lease expires after 15 s, and is then taken over."""
+
+KUBELET_SKEW = 3
+"""Minor versions that a kubelet may be behind its API server (https://kubernetes.io/releases/version-skew-policy/)."""
+
+VERBS = ("get", "list", "create", "update", "delete")
+"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""
+
+
+@dataclass
+class ClusterStatus:
+    """The status of one cluster. ``unread`` maps each part that could not be read to the reason. An unreachable cluster
+    has only a ``failure``.
+
+    Latencies are in seconds, ``ends`` and ``serves`` in seconds since 1970, resources in cores and bytes.
+    """
+
+    name: str
+    context: str = ""
+    server: str = ""
+    failure: str = ""
+    took: float = 0.0
+    uid: str = ""
+    version: str = ""
+    emulates: str = ""
+    """The emulated minor version, if it differs from the binary's (``--emulated-version``)."""
+    latency: tuple[float, ...] = ()
+    failing: tuple[str, ...] = ()
+    """Failed checks of ``/readyz``, components without a leader, and system workloads with missing replicas."""
+    serves: float | None = None
+    """When the API server's certificate expires."""
+    nodes: dict[str, bool] = field(default_factory=dict)
+    kubelets: dict[str, int] = field(default_factory=dict)
+    """Kubelet version → number of nodes."""
+    sort: str = ""
+    ends: float | None = None
+    credentials: str = ""
+    rights: dict[str, bool] = field(default_factory=dict)
+    addressless: tuple[str, ...] = ()
+    """Services of type LoadBalancer without an address."""
+    balancers: int = 0
+    share: dict[str, float] = field(default_factory=dict)
+    """For each resource, the fraction of the nodes' allocatable capacity that pods request."""
+    unread: dict[str, str] = field(default_factory=dict)
+    transitional: dict[str, str] = field(default_factory=dict)
+    """Nodes that are not ready because they are joining or being removed, with the reason. ``nodes`` omits them."""
+
+    @property
+    def answers(self) -> bool:
+        return not self.failure
+
+    @property
+    def delay(self) -> float | None:
+        """The median API latency in seconds."""
+        return median(self.latency) if self.latency else None
+
+    @property
+    def spoken(self) -> str:
+        """The version whose API is served."""
+        return self.emulates or self.version
+
+    @property
+    def speaks(self) -> int:
+        """The minor number of that version; 0 where it is not known."""
+        return minor(self.spoken)
+
+    @property
+    def misfits(self) -> dict[str, int]:
+        """The number of kubelets of each unsupported version: newer than the API server, or more than `KUBELET_SKEW`
+        minor versions older (https://kubernetes.io/releases/version-skew-policy/)."""
+        server = minor(self.version)
+        if not server:
+            return {}
+        return {
+            kubelet: number
+            for kubelet, number in sorted(self.kubelets.items())
+            if minor(kubelet) and not 0 <= server - minor(kubelet) <= KUBELET_SKEW
+        }
+
+    @property
+    def not_ready(self) -> list[str]:
+        return sorted(name for name, ready in self.nodes.items() if not ready)
+
+    def as_dict(self) -> dict[str, Any]:
+        return {**vars(self), "delay": self.delay}
+
+
+def minor(version: str) -> int:
+    """Returns 36 for ``v1.36.3``, and 0 for an invalid version."""
+    match = re.match(r"v?\d+\.(\d+)", version)
+    return int(match[1]) if match else 0
+
+
+def look(cluster: Cluster, seconds: float) -> ClusterStatus:
+    """Reads a cluster's status within about ``seconds``. Read errors are recorded in the status, not raised."""
+    deadline = clock.Deadline(seconds)
+    status = ClusterStatus(cluster.name, cluster.state.context)
+    try:
+        context = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
+        status.server, status.context = context.server, context.name
+        identity = credentials.of(context)
+        status.sort, status.ends, status.credentials = identity.sort, identity.ends, identity.said
+        status.uid = str(_get(cluster, deadline, "/api/v1/namespaces/kube-system")["metadata"]["uid"])
+    except K8shaError as error:
+        if not isinstance(error, ApiError) or error.status != 403:
+            status.failure, status.took = str(error), deadline.spent
+            return status
+        status.unread[IDENTITY] = str(error)  # it is reachable, and the other parts may be allowed
+    for name, part in _PARTS.items():
+        try:
+            part(cluster, deadline, status)
+        except K8shaError as error:
+            status.unread[name] = str(error)
+    status.took = deadline.spent
+    return status
+
+
+def _left(deadline: clock.Deadline, path: str) -> float:
+    """Returns the seconds left for a request. Raises `RequestError` if the deadline has passed."""
+    if deadline.passed:
+        raise RequestError(f"timed out before requesting {path}", value=f"{deadline.seconds:g} s")
+    return max(deadline.left, 0.05)
+
+
+def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Any:
+    return cluster.client.request("GET", path, query=query or None, timeout=_left(deadline, path))
+
+
+def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
+    continue_token: str | None = ""
+    while continue_token is not None:
+        answer = _get(
+            cluster, deadline, path, limit=PAGE, **{**query, **({"continue": continue_token} if continue_token else {})}
+        )
+        yield from answer.get("items") or []
+        continue_token = answer.get("metadata", {}).get("continue") or None
+
+
+def _version(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    version = _get(cluster, deadline, "/version")
+    status.version = str(version.get("gitVersion", ""))
+    if version.get("emulationMinor") and version["emulationMinor"] != version.get("minor"):
+        status.emulates = f"v{version.get('emulationMajor', '1')}.{version['emulationMinor']}"
+    latencies = []
+    for _ in range(LATENCY_SAMPLES):
+        timer = clock.Deadline(0)
+        _get(cluster, deadline, "/version")
+        latencies.append(timer.spent)
+    status.latency = tuple(latencies)
+
+
+def _health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    """Records each failure immediately, because a later request may fail."""
+    try:
+        _get(cluster, deadline, "/readyz", verbose="true")
+    except ApiError as error:
+        if error.status < 500 or "[-]" not in error.message:
+            raise
+        status.failing = tuple(f"readyz: {name}" for name in parse_health(error.message, ok=False).failed)
+    for problem in _leaderless(cluster, deadline):
+        status.failing += (problem,)
+    exempt_pods = cache(lambda: _daemons_on_transitional_nodes(cluster, deadline))
+    for path, desired_field, ready_field in (
+        ("deployments", "spec.replicas", "status.readyReplicas"),
+        ("daemonsets", "status.desiredNumberScheduled", "status.numberReady"),
+    ):
+        for item in _items(cluster, deadline, f"/apis/apps/v1/namespaces/kube-system/{path}"):
+            desired = int(value_at(item, desired_field) or 0)
+            ready = int(value_at(item, ready_field) or 0)
+            if ready < desired and (path == "deployments" or ready + exempt_pods()[item["metadata"]["name"]] < desired):
+                status.failing += (f"{path.removesuffix('s')} {item['metadata']['name']}: {ready} of {desired} ready",)
+
+
+def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -> Counter[str]:
+    """The number of pods of each DaemonSet of kube-system that are not ready on a node that is joining or being
+    removed. Empty if nodes or pods cannot be listed."""
+    daemons = Counter[str]()
+    with suppress(RequestError):
+        for node in filter(node_lifecycle.transition, _items(cluster, deadline, "/api/v1/nodes")):
+            selector = f"spec.nodeName={node['metadata']['name']}"
+            for pod in _items(cluster, deadline, "/api/v1/namespaces/kube-system/pods", fieldSelector=selector):
+                if controller(pod).get("kind") == "DaemonSet" and not is_ready(pod):
+                    daemons[controller(pod)["name"]] += 1
+    return daemons
+
+
+def _leaderless(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
+    """Yields the `LEADERS` that have no leader, by the server's clock. Skips one without a Lease: not every
+    distribution runs it as a separate process."""
+    for name in LEADERS:
+        path = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}"
+        answer = cluster.client.answer(path, timeout=_left(deadline, path))
+        if answer.status == 404:
+            continue
+        if answer.status >= 400:
+            raise RequestError(f"the Lease {name} could not be read", value=answer.body.get("message", answer.status))
+        date = answer.headers.get("date")
+        now = parsedate_to_datetime(date).timestamp() if date else clock.epoch()
+        lease_age = age(answer.body, now)
+        if lease_age is None or not answer.body["spec"].get("holderIdentity"):
+            yield f"{name}: no leader"
+        elif lease_age > LEADERLESS:
+            yield f"{name}: no leader for {lease_age:.0f} s"
+
+
+def _certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:  # noqa: ARG001 - as every part
+    """Reads the serving certificate directly: a context that skips verification would not notice its expiry."""
+    url = urlsplit(status.server)
+    if url.scheme != "https" or not url.hostname:
+        return
+    left = _left(deadline, "its certificate")
+    answer = tls_handshake.ask(Listener("kube-apiserver", -1, url.hostname, url.port or 443), left)
+    if answer.certificate is None:
+        raise RequestError(f"the server presents no certificate: {answer.problem}", value=status.server)
+    status.serves = answer.certificate.ends.timestamp()
+
+
+def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    capacity: dict[str, Fraction] = {}
+    for node in _items(cluster, deadline, "/api/v1/nodes"):
+        node_status = node.get("status") or {}
+        if transition := node_lifecycle.transition(node):
+            status.transitional[node["metadata"]["name"]] = transition
+            continue
+        status.nodes[node["metadata"]["name"]] = is_ready(node)
+        kubelet = str((node_status.get("nodeInfo") or {}).get("kubeletVersion", ""))
+        status.kubelets[kubelet] = status.kubelets.get(kubelet, 0) + 1
+        for resource in ("cpu", "memory"):
+            capacity[resource] = capacity.get(resource, Fraction()) + parse(
+                (node_status.get("allocatable") or {}).get(resource, "0")
+            )
+    requests = Counter(
+        request
+        for pod in _unfinished_pods(cluster, deadline)
+        for container in pod["spec"].get("containers") or []
+        for request in (value_at(container, "resources.requests") or {}).items()
+    )
+    used: dict[str, Fraction] = {}
+    for (resource, text), count in requests.items():
+        used[resource] = used.get(resource, Fraction()) + count * parse(text)
+    status.share = {
+        resource: float(used.get(resource, Fraction()) / total) for resource, total in capacity.items() if total
+    }
+
+
+def _unfinished_pods(cluster: Cluster, deadline: clock.Deadline) -> Iterator[Object]:
+    """Returns the pods that have not terminated. A read-only run reuses its cached list of pods."""
+    pods = cluster.snapshot.cached("v1", "Pod") if cluster.only_read else None
+    if pods is None:
+        return _items(cluster, deadline, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed")
+    return (pod for pod in pods if not is_terminated(pod))
+
+
+def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    balancers = [s for s in _items(cluster, deadline, "/api/v1/services") if s["spec"].get("type") == "LoadBalancer"]
+    status.balancers = len(balancers)
+    status.addressless = tuple(
+        f"{s['metadata']['namespace']}/{s['metadata']['name']}"
+        for s in balancers
+        if not value_at(s, "status.loadBalancer.ingress")
+    )
+
+
+def _rights(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    """Reads the client's own permissions from the cluster's authorizers: from the rules for one namespace if the server
+    reports them as complete, or else with one access review per verb and resource."""
+    pairs = [Pair(verb, group, resource) for group, resource in NAMESPACED for verb in VERBS]
+    review = _review(cluster, deadline, "SelfSubjectRulesReview", {"namespace": NAMESPACE})
+    if review.get("incomplete") or review.get("evaluationError"):
+        for pair in pairs:
+            status.rights[f"{pair.verb} {pair.resource}"] = _is_allowed(cluster, deadline, pair, NAMESPACE)
+    else:
+        rules = [rule for rule in map(Rule.of, review.get("resourceRules") or []) if not rule.names]
+        for pair in pairs:
+            status.rights[f"{pair.verb} {pair.resource}"] = any(rule.matches(pair) for rule in rules)
+    # A RoleBinding may name cluster-scoped resources, but grants no access to them.
+    for group, resource in CLUSTER_WIDE:
+        for verb in VERBS:
+            status.rights[f"{verb} {resource}"] = _is_allowed(cluster, deadline, Pair(verb, group, resource), "")
+
+
+def _is_allowed(cluster: Cluster, deadline: clock.Deadline, pair: Pair, namespace: str) -> bool:
+    attributes = {"verb": pair.verb, "group": pair.group, "resource": pair.resource, "namespace": namespace}
+    return bool(
+        _review(cluster, deadline, "SelfSubjectAccessReview", {"resourceAttributes": attributes}).get("allowed")
+    )
+
+
+def _review(cluster: Cluster, deadline: clock.Deadline, kind: str, spec: Object) -> Object:
+    path = f"/apis/authorization.k8s.io/v1/{kind.lower()}s"
+    body = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
+    answer = cluster.client.request("POST", path, body=body, timeout=_left(deadline, path))
+    return dict(answer.get("status") or {})
+
+
+_PARTS: dict[str, Callable[[Cluster, clock.Deadline, ClusterStatus], None]] = {
+    "version and latency": _version,
+    "certificate": _certificate,
+    HEALTH: _health,
+    NODES: _nodes,
+    "load balancers": _balancers,
+    "rights": _rights,
+}

@@ -1,0 +1,50 @@
+"""The base of federation engines that deploy from Git.
+
+A trial does not write to Git. The user commits a ConfigMap and a Deployment without content once, and the hub's objects
+add the content as Kustomize patches.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, ClassVar
+
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.disaster_recovery.multicluster.engines import customize_for_cluster
+from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.disaster_recovery.multicluster.engines import Object
+    from pytest_k8sha.disaster_recovery.multicluster.federation import SourcePlan
+    from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
+
+
+class GitEngine(HubEngine):
+    """An engine that applies a folder of a Git repository to each cluster."""
+
+    unsupported: ClassVar[Mapping[Feature, str]] = {
+        "weights": "it applies fixed manifests to each cluster, and neither divides nor moves replicas",
+        "discovery": "it does not export Services",
+    }
+
+    @property
+    def source(self) -> SourcePlan:
+        if self.plan.source is None:
+            raise NotEvaluated(
+                f"the engine {self.name} deploys from Git, and the federation plan names no source",
+                remedy="commit the folder that docs/federation.md shows, and add source: {repository: …, path: …}",
+            )
+        return self.plan.source
+
+    @staticmethod
+    def patches(objects: Sequence[Object], placement: Placement, cluster: str) -> list[Object]:
+        """Returns the Kustomize patches that turn the objects in Git into those of a cluster."""
+        patches = []
+        for manifest in objects:
+            content = customize_for_cluster(manifest, cluster, placement.overrides)
+            del content["metadata"]["namespace"]
+            target = {"kind": content["kind"], "name": content["metadata"]["name"]}
+            patches.append({"target": target, "patch": json.dumps(content)})
+        return patches

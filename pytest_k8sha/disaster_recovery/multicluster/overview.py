@@ -1,0 +1,185 @@
+"""The status of all clusters of a fleet, and the differences between them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.identity import duplicates as twins
+from pytest_k8sha.clusters.kube import connection
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import at_once
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, look
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+TIMEOUT = 10.0
+SLOW = 1.0
+"""The API latency, in seconds, above which a warning is reported."""
+
+SOON = 14 * 24 * 3600.0
+"""Credentials that expire within this many seconds are reported."""
+
+IMBALANCE = 0.3
+"""The largest tolerated difference between two clusters in the requested fraction of a resource."""
+
+GRACE = 1.0
+"""Extra seconds to wait for a status after its timeout."""
+
+
+@dataclass(frozen=True)
+class Remark:
+    """A problem of a cluster. ``grave`` remarks are failures; the others are warnings."""
+
+    cluster: str
+    what: str
+    grave: bool = False
+
+
+@dataclass
+class Overview:
+    """The status of each cluster, in the fleet's order."""
+
+    sights: list[ClusterStatus]
+    took: float = 0.0
+    remarks: list[Remark] = field(default_factory=list)
+    clusters: Mapping[str, Cluster] = field(default_factory=dict)
+    """The clusters that a run can send further requests to."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """Failed if a remark is grave. Inconclusive for an empty fleet, a cluster without nodes, or one whose health,
+        nodes or identity could not be read (two names may then be one cluster). Otherwise passed."""
+        if any(remark.grave for remark in self.remarks):
+            return Verdict.FAILED
+        required_parts = {HEALTH, NODES, IDENTITY} if len(self.sights) > 1 else {HEALTH, NODES}
+        complete = self.sights and all(
+            status.nodes and not required_parts & status.unread.keys() for status in self.sights
+        )
+        return Verdict.PASSED if complete else Verdict.INCONCLUSIVE
+
+    def as_dict(self) -> dict[str, Any]:
+        return {
+            "verdict": str(self.verdict),
+            "took": round(self.took, 3),
+            "clusters": [status.as_dict() for status in self.sights],
+            "remarks": [vars(remark) for remark in self.remarks],
+        }
+
+
+def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) -> Overview:
+    """Reads all clusters in parallel, so those that hang cost one ``timeout`` (seconds) in total.
+
+    Never waits longer, because a credential plugin may hang beyond the reach of request timeouts.
+    """
+    if timeout <= 0:
+        raise UsageError("the timeout must be greater than 0", value=timeout)
+    connection.warm()  # not counted toward the clusters' time
+    deadline = clock.Deadline(timeout + GRACE)
+    answers = at_once({name: partial(look, cluster, timeout) for name, cluster in clusters.items()}, deadline.seconds)
+    statuses = {}
+    for name, cluster in clusters.items():
+        answer = answers.get(name)
+        if isinstance(answer, ClusterStatus):
+            statuses[name] = answer
+            continue
+        failure = str(answer) if isinstance(answer, K8shaError) else f"{type(answer).__name__}: {answer}"
+        if answer is None:
+            failure = f"no answer within {timeout:g} s; its credential plugin may be waiting for a login"
+        statuses[name] = ClusterStatus(name, cluster.state.context, failure=failure, took=deadline.spent)
+    overview = Overview([statuses[name] for name in clusters], deadline.spent)
+    overview.remarks = remarks(overview.sights, clock.epoch())
+    return overview
+
+
+def remarks(sights: Sequence[ClusterStatus], now: float) -> list[Remark]:
+    """Returns the problems of each cluster, and the differences between them. ``now`` is in epoch seconds."""
+    all_remarks: list[Remark] = []
+    for status in sights:
+        all_remarks += _cluster_remarks(status, now)
+    duplicates = twins({status.name: status.uid for status in sights})
+    all_remarks += [Remark(name, f"is the same cluster as {other}", grave=True) for name, other in duplicates.items()]
+    all_remarks += _skew(sights) + _imbalance(sights) + _rights(sights)
+    return all_remarks
+
+
+def _cluster_remarks(status: ClusterStatus, now: float) -> list[Remark]:
+    def report(text: str, *, grave: bool = False) -> None:
+        all_remarks.append(Remark(status.name, text, grave))
+
+    all_remarks: list[Remark] = []
+    if status.failure:
+        return [Remark(status.name, f"does not answer: {status.failure}", grave=True)]
+    if status.delay is not None and status.delay > SLOW:
+        report(f"answers in {1000 * status.delay:.0f} ms; the limit is {1000 * SLOW:.0f} ms")
+    for name in status.failing:
+        report(f"is not healthy: {name}", grave=True)
+    if not status.nodes and NODES not in status.unread:
+        report("has no node")
+    if status.not_ready:
+        count = f"{len(status.not_ready)} of {len(status.nodes)}"
+        report(f"has {count} nodes not ready: {', '.join(status.not_ready)}", grave=True)
+    if status.ends is not None and status.ends <= now:
+        report(f"uses a {status.credentials} that has expired", grave=True)
+    elif status.ends is not None and status.ends - now < SOON:
+        report(f"uses a {status.credentials} that expires in {(status.ends - now) / 3600:.1f} h")
+    for name in status.addressless:
+        report(f"has a load balancer without an address: {name}")
+    if status.serves is not None and status.serves <= now:
+        report("serves a certificate that has expired", grave=True)
+    elif status.serves is not None and status.serves - now < SOON:
+        report(f"serves a certificate that expires in {(status.serves - now) / 3600:.1f} h")
+    for kubelet, number in status.misfits.items():
+        report(f"has {number} kubelets of {kubelet} with an API server of {status.version}", grave=True)
+    for name, why in status.unread.items():
+        report(f"could not be read ({name}): {why}")
+    return all_remarks
+
+
+def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
+    """Reports API servers more than one minor version apart: a manifest for one may not work on the other."""
+    versioned = [status for status in statuses if status.speaks]
+    if not versioned:
+        return []
+    newest = max(versioned, key=lambda status: status.speaks)
+    return [
+        Remark(status.name, f"runs {status.spoken}, more than one minor version behind {newest.name} ({newest.spoken})")
+        for status in versioned
+        if newest.speaks - status.speaks > 1
+    ]
+
+
+def _imbalance(statuses: Sequence[ClusterStatus]) -> list[Remark]:
+    all_remarks = []
+    for resource in ("cpu", "memory"):
+        measured = [status for status in statuses if resource in status.share]
+        if len(measured) < 2:
+            continue
+        low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
+        if high.share[resource] - low.share[resource] > IMBALANCE:
+            text = (
+                f"has {high.share[resource]:.0%} of its {resource} requested, and {low.name} {low.share[resource]:.0%}"
+            )
+            all_remarks.append(Remark(high.name, text))
+    return all_remarks
+
+
+def _rights(statuses: Sequence[ClusterStatus]) -> list[Remark]:
+    """Reports the permissions that one context has and another lacks."""
+    readable = [status for status in statuses if status.rights and "rights" not in status.unread]
+    return [
+        Remark(status.name, f"lacks permissions that other clusters grant: {', '.join(missing)}")
+        for status in readable
+        if (missing := missing_permissions(status, readable))
+    ]
+
+
+def missing_permissions(status: ClusterStatus, others: Sequence[ClusterStatus]) -> list[str]:
+    """Returns the permissions that a context lacks and one of the others has."""
+    return [name for name, allowed in status.rights.items() if not allowed and any(o.rights.get(name) for o in others)]

@@ -1,0 +1,404 @@
+"""Measures how long a change takes to reach every cluster, whether it arrives exactly, and whether it stays.
+
+The trial applies a ConfigMap and a paused Deployment (so no pod starts) in its own namespace, through the fleet's
+engine. It reads them from each cluster directly, because an engine's status proves nothing.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.identity import distinct
+from pytest_k8sha.clusters.kube.normalize import differences, normal
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError, WaitTimeout
+from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.multicluster import drift
+from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, take
+from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
+from pytest_k8sha.faults.probes import thresholds
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.catalogue import check
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
+    from pytest_k8sha.disaster_recovery.multicluster.federation import PropagationPlan
+    from pytest_k8sha.rules.judge import Judge
+
+CHANGE_CONTROLS = ["SOC2:CC8.1", "ISO-27001:A.8.32", "NIST-800-53r5:CM-3", "NIST-800-53r5:CP-10", "DORA:9"]
+
+Object = dict[str, Any]
+
+NOTE, LOAD = "note", "load"
+RESPONSE_GRACE = 10.0
+"""Seconds past the limit in which an unresponsive cluster may still report whether the change arrived."""
+FIRST_POLL_INTERVAL = 0.05
+"""Seconds between the first polls. The interval grows to half a second, which keeps the relative error small."""
+
+
+@dataclass(frozen=True)
+class Arrival:
+    """When a cluster reached the desired state, in seconds after the change; unbounded if it never did.
+
+    ``lacks`` is what differed at the last poll; ``problem`` says why polling failed.
+    """
+
+    after: Interval
+    lacks: str = ""
+    problem: str = ""
+
+    def verdict(self, limit: float) -> Verdict:
+        result = thresholds.verdict(self.after, limit)
+        return Verdict.INCONCLUSIVE if self.problem and result is Verdict.FAILED else result
+
+
+@dataclass
+class PropagationResult:
+    """The observations of a trial, by cluster. ``strangers`` are the clusters that the engine does not manage."""
+
+    clusters: list[str]
+    limit: float
+    engine: str
+    strangers: list[str] = field(default_factory=list)
+    rounds: dict[str, dict[str, Arrival]] = field(default_factory=dict)
+    """The arrivals by round. Clusters that the creation did not reach are left out of the change."""
+    said: dict[str, Mapping[str, str]] = field(default_factory=dict)
+    """The engine's own status after each round."""
+    objects: dict[str, list[Object]] = field(default_factory=dict)
+    """The objects in each cluster that the last change reached."""
+    overrides: list[drift.Override] = field(default_factory=list)
+    marks: tuple[str, ...] = ()
+    steady: float = 0.0
+    undone: dict[str, str] = field(default_factory=dict)
+    """The change that appeared in each cluster while nothing was applied; empty if there was none."""
+    unseen: dict[str, str] = field(default_factory=dict)
+    """The clusters that are missing from ``undone``, with the reason."""
+
+
+@dataclass
+class Order:
+    """The desired state of the trial's objects: a unique ``word``, and each cluster's number of replicas."""
+
+    space: str
+    word: str
+    replicas: Mapping[str, int]
+
+    @property
+    def objects(self) -> list[Object]:
+        """The objects that all clusters share, without the per-cluster replicas."""
+        labels = {"app": LOAD}
+        pod = {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "it", "image": "registry.k8s.io/pause"}]},
+        }
+        spec = {"paused": True, "selector": {"matchLabels": labels}, "template": pod}
+        meta = {"namespace": self.space, "annotations": {"k8sha.dev/word": self.word}}
+        return [
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {**meta, "name": NOTE}, "data": {"word": self.word}},
+            {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {**meta, "name": LOAD}, "spec": spec},
+        ]
+
+    @property
+    def own(self) -> list[ClusterOverride]:
+        key = Key.of(self.objects[1])
+        return [ClusterOverride(name, key, ("spec", "replicas"), count) for name, count in self.replicas.items()]
+
+    def lacks(self, cluster: Cluster) -> str:
+        """Returns the first difference from the shared desired state; empty if there is none."""
+        for manifest in self.objects:
+            key = Key.of(manifest)
+            actual = cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)
+            if actual is None:
+                return f"{key} does not exist"
+            path = missing(manifest, actual)
+            if path:
+                return f"{key} differs from the desired state at {path}"
+        return ""
+
+    def remains(self, cluster: Cluster) -> str:
+        """Describes the first object that still exists in the cluster; empty if all are gone."""
+        for manifest in self.objects:
+            key = Key.of(manifest)
+            if cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace) is not None:
+                return f"{key} still exists"
+        return ""
+
+
+def missing(expected: Any, actual: Any, path: str = "") -> str:
+    """Returns the first path at which ``actual`` differs from ``expected``. Extra fields are ignored."""
+    if isinstance(expected, dict) and isinstance(actual, dict):
+        paths = (missing(field, actual.get(key), f"{path}.{key}".lstrip(".")) for key, field in expected.items())
+        return next(filter(None, paths), "")
+    if isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
+        paths = (missing(a, b, f"{path}[{n}]") for n, (a, b) in enumerate(zip(expected, actual, strict=True)))
+        return next(filter(None, paths), "")
+    return "" if expected == actual else path or "the object"
+
+
+@contextmanager
+def trial(engine: FederationEngine, fleet: Mapping[str, Cluster], plan: PropagationPlan) -> Iterator[PropagationResult]:
+    """Creates, changes and deletes the trial's objects while polling every cluster. Cleans up after the block.
+
+    The rounds are ``creation``, ``change`` (which moves replicas between the clusters) and ``removal``. After the
+    change, nothing is applied for ``plan.steady`` seconds.
+    """
+    distinct(fleet)  # two names for one cluster would get conflicting overrides
+    fleet = members_of(engine, fleet)
+    namespace, names = nonce("k8sha-share"), list(fleet)
+    # Start at 2: a cluster that misses its override gets the server's default of 1.
+    counts = dict(zip(names, range(2, len(names) + 2), strict=True))
+    first = Order(namespace, nonce("word"), counts)
+    second = Order(namespace, nonce("word"), dict(zip(names, reversed(counts.values()), strict=True)))
+    namespace_manifest = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
+    result = PropagationResult(names, plan.within, engine.name, marks=engine.marks, steady=plan.steady)
+    result.strangers = sorted(set(names) - set(engine.members()))
+    result.overrides = [drift.Override.parse(f"Deployment.apps/{namespace}/{LOAD}:spec.replicas", second.replicas)]
+    try:
+        reached: Mapping[str, Cluster] = fleet
+        for name, desired in (("creation", first), ("change", second)):
+            apply_change = partial(engine.apply, [namespace_manifest, *desired.objects], desired.own)
+            result.rounds[name] = _round(apply_change, desired.lacks, reached, plan.within)
+            result.said[name] = engine.status()
+            reached = {n: fleet[n] for n, arrival in result.rounds[name].items() if arrival.after.bounded}
+        result.objects = {name: _read(cluster, second) for name, cluster in reached.items()}
+        _watch(result, reached, second)
+        result.rounds["removal"] = _round(partial(engine.remove, second.objects), second.remains, fleet, plan.within)
+        result.said["removal"] = engine.status()
+        yield result
+    finally:
+        # If a deletion fails, the end of the run retries it from the journal, or reports it.
+        with suppress(K8shaError):
+            engine.remove([namespace_manifest])
+        for cluster in fleet.values():
+            with suppress(K8shaError):
+                take(cluster, [namespace_manifest])
+
+
+def _round(
+    desired: Callable[[], None], lacks: Callable[[Cluster], str], fleet: Mapping[str, Cluster], limit: float
+) -> dict[str, Arrival]:
+    """Submits a change, and polls every cluster from that moment on."""
+    began = clock.now()
+    with ThreadPoolExecutor(max_workers=len(fleet) + 1) as pool:
+        submission = pool.submit(desired)
+        futures = {
+            name: pool.submit(measure_arrival, partial(lacks, cluster), began, limit) for name, cluster in fleet.items()
+        }
+        arrivals = {name: poll.result() for name, poll in futures.items()}
+        submission.result()
+    return arrivals
+
+
+def measure_arrival(lacks: Callable[[], str], began: float, limit: float) -> Arrival:
+    """Polls until the change has arrived, or a poll that began after the limit shows that it has not."""
+    last = [0.0]
+
+    def poll() -> tuple[float, str, float]:
+        sent = clock.now() - began
+        lacking = lacks()
+        if lacking:
+            last[0] = sent
+        return sent, lacking, clock.now() - began
+
+    try:
+        _, lacking, done = eventually(
+            poll,
+            timeout=limit + RESPONSE_GRACE,
+            interval=FIRST_POLL_INTERVAL,
+            accept=lambda observation: not observation[1] or observation[0] > limit,
+            describe=lambda observation: observation[1],
+        )
+    except WaitTimeout as error:
+        return Arrival(Interval(last[0], math.inf), problem=f"no clear answer: {error.last}")
+    except K8shaError as error:
+        return Arrival(Interval(last[0], math.inf), problem=str(error))
+    return Arrival(Interval(last[0], math.inf if lacking else done), lacking)
+
+
+def _read(cluster: Cluster, desired: Order) -> list[Object]:
+    return [
+        cluster.resource(manifest["apiVersion"], manifest["kind"]).get(manifest["metadata"]["name"], desired.space)
+        for manifest in desired.objects
+    ]
+
+
+def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: Order) -> None:
+    """Records whether an object changes while nothing is applied."""
+    deadline = clock.Deadline(result.steady)
+
+    def changed(cluster: Cluster) -> str:
+        """Describes how an object differs from the desired state, or from its state when it was first read."""
+        change = desired.lacks(cluster)
+        if change:
+            return change
+        for before in result.objects[cluster.name]:
+            key = Key.of(before)
+            now = cluster.resource(before["apiVersion"], key.kind).get(key.name, key.namespace)
+            paths = differences(normal(_unmarked(before, result.marks)), normal(_unmarked(now, result.marks)))
+            if paths:
+                return f"{key} was changed at {', '.join(paths)}"
+        return ""
+
+    def watch_cluster(cluster: Cluster) -> tuple[str, str]:
+        try:
+            change, spent = eventually(
+                lambda: (changed(cluster), deadline.spent),
+                timeout=deadline.left + RESPONSE_GRACE,
+                accept=lambda changes: bool(changes[0]) or changes[1] >= deadline.seconds,
+                describe=lambda changes: changes[0],
+            )
+        except K8shaError as error:
+            return "", str(error)
+        return f"{change}, {spent:.1f} s after it had arrived" if change else "", ""
+
+    with ThreadPoolExecutor(max_workers=max(1, len(reached))) as pool:
+        changes = dict(zip(reached, pool.map(watch_cluster, reached.values()), strict=True))
+    for name in result.clusters:
+        undone, problem = changes.get(name, ("", "the objects never arrived there"))
+        if problem:
+            result.unseen[name] = problem
+        else:
+            result.undone[name] = undone
+
+
+# --- checks ----------------------------------------------------------------------------------------------------------
+
+
+@check(
+    "FLT-PRO-004",
+    "A deleted object is gone from every cluster within five minutes",
+    severity="medium",
+    impact="exercise",
+    why="An object that is left behind keeps serving and costs money.",
+    remedy="Delete it in the cluster that the finding names, and find out why its agent did not.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+)
+def check_removal(course: PropagationResult, judge: Judge) -> None:
+    judge_arrival(judge, course, ["removal"])
+
+
+@check(
+    "FLT-PRO-001",
+    "A change reaches every cluster within five minutes",
+    severity="high",
+    impact="exercise",
+    why="Until then, a failover sends users to an old version. A cluster that is skipped keeps that version "
+    "indefinitely.",
+    remedy="Read the status that the engine reports for the cluster that the finding names, and check its agent there.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+)
+def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")) -> None:
+    """Checks that each round reached each cluster within the limit, as observed in that cluster."""
+    for name in course.strangers:
+        judge.bad(
+            f"cluster {name}", seen=f"the engine {course.engine} does not manage it", code="cluster-not-registered"
+        )
+    for round_name in rounds:
+        for name, arrival in course.rounds[round_name].items():
+            subject = f"{round_name} in cluster {name}"
+            hi = arrival.after.hi if arrival.after.bounded else None
+            judge.measure(subject, arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi)
+            description = f"done after {arrival.after} s, {course.limit:g} s allowed"
+            if hi is None:
+                engine_status = course.said[round_name].get(name) or "no problem"
+                description = (
+                    f"not done after {arrival.after.lo:.1f} s, {course.limit:g} s allowed: {arrival.lacks}; "
+                    f"the engine {course.engine} reports: {engine_status}"
+                )
+            match arrival.verdict(course.limit):
+                case Verdict.PASSED if round_name == "removal" and not course.rounds["creation"][name].after.bounded:
+                    judge.unsure(subject, "the objects never arrived there, so there was nothing to remove")
+                case Verdict.PASSED:
+                    judge.ok(subject, description)
+                case Verdict.FAILED:
+                    judge.bad(
+                        subject, seen=description, name=f"cluster {name}", code=f"propagation-timeout:{round_name}"
+                    )
+                case _:
+                    judge.unsure(subject, arrival.problem or description)
+
+
+@check(
+    "FLT-PRO-002",
+    "Every cluster has exactly the objects that are declared for it",
+    severity="high",
+    impact="exercise",
+    why="A cluster with the wrong number of replicas, or with a partially applied change, fails under load.",
+    remedy="Compare the override or the placement of the engine with the object in the cluster that the finding names.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+)
+def judge_exactness(judge: Judge, course: PropagationResult) -> None:
+    """Checks that the clusters are identical except for their overrides, and that those have the declared values."""
+    for name in course.clusters:
+        if name not in course.objects:
+            judge.unsure(f"cluster {name}", "the objects never arrived there")
+    stripped = {name: [_unmarked(obj, course.marks) for obj in objects] for name, objects in course.objects.items()}
+    digests = {name: _digest(objects, course.overrides) for name, objects in stripped.items()}
+    judge.table("digests", [{"cluster": name, "digest": digest} for name, digest in digests.items()])
+    drifted = drift.compare(stripped, course.overrides) if len(stripped) > 1 else []
+    for name in stripped if len(stripped) > 1 else ():
+        own_drift = [difference for difference in drifted if difference.cluster == name]
+        description = "; ".join(f"{difference.key} {difference.seen}" for difference in own_drift)
+        judge.that(
+            not own_drift,
+            f"cluster {name}",
+            seen=description or "has its overrides, and otherwise matches the others",
+            code="drift:" + ",".join(sorted({str(difference.key) for difference in own_drift})),
+        )
+
+
+@check(
+    "FLT-PRO-003",
+    "No controller reverts a change that has reached a cluster",
+    severity="high",
+    impact="exercise",
+    why="Two controllers that manage the same field undo each other's changes, often unnoticed.",
+    remedy="The managedFields of the object name the last writer; let only one of the controllers manage the object.",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+)
+def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
+    """Checks that no change was reverted after it arrived."""
+    for name, problem in course.unseen.items():
+        judge.unsure(f"cluster {name}", problem)
+    for name, change in course.undone.items():
+        judge.that(
+            not change, f"cluster {name}", seen=change or f"unchanged for {course.steady:g} s", code="change-reverted"
+        )
+
+
+def _unmarked(obj: Object, marks: tuple[str, ...]) -> Object:
+    """Returns a copy without the labels and annotations that the engine adds."""
+    meta = dict(obj["metadata"])
+    for part in ("labels", "annotations") if marks else ():
+        meta[part] = {k: v for k, v in (meta.get(part) or {}).items() if not k.startswith(marks)}
+    return {**obj, "metadata": meta}
+
+
+def _digest(objects: Sequence[Object], overrides: Sequence[drift.Override]) -> str:
+    """Returns the SHA-256 of the normalized objects, without the overridden fields."""
+    normalized = [normal(obj) for obj in objects]
+    for obj in normalized:
+        for override in overrides:
+            if override.speaks_of(Key.of(obj)):
+                *parents, last = override.path.split(".")
+                parent = obj
+                for step in parents:
+                    parent = parent.get(step, {})
+                parent.pop(last, None)
+    return hashlib.sha256(json.dumps(normalized, sort_keys=True).encode()).hexdigest()

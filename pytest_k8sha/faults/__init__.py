@@ -1,0 +1,1 @@
+"""Injects faults into a running cluster, and measures their effect."""

@@ -1,0 +1,169 @@
+"""Abort conditions such as ``error_rate > 20% over 10s``, evaluated on the recent samples of a probe.
+
+A window with too few requests has no data, which also aborts the experiment.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import threading
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.core import clock, durations
+from pytest_k8sha.core.durations import SECONDS
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos.engine import Observation
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.windows import quantile
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.sample import Sample
+
+DEFAULT_WINDOW = 10.0
+"""The window of a condition without ``over``, in seconds."""
+
+MIN_REQUESTS = 5
+"""The minimum number of completed requests in a window."""
+
+MAX_SAMPLE_DELAY = 5.0
+"""Seconds by which samples may arrive late, because a busy disk delays the sample file."""
+
+_CLAUSE = re.compile(
+    r"\s*(?P<figure>error_rate|downtime|p[0-9.]+)\s*>\s*(?P<number>[0-9.]+)\s*(?P<unit>%|ms|s|min|m|h)?"
+    r"(?:\s+over\s+(?P<over>[0-9.]+(?:ms|s|min|m)))?\s*"
+)
+
+
+@dataclass(frozen=True)
+class Clause:
+    """One metric and its limit: a fraction for ``error_rate``, otherwise seconds. ``over`` is the window in seconds."""
+
+    figure: str
+    limit: float
+    over: float
+    text: str
+
+    def look(self, samples: list[Sample]) -> Observation:
+        """Evaluates the clause on completed samples.
+
+        A sample belongs to the window in which it ended, because a request that timed out was sent much earlier. Missed
+        samples carry no data, but they advance the window, so older samples drop out.
+        """
+        now = max((s.done or s.scheduled for s in samples), default=0.0)
+        recent = [s for s in samples if s.outcome is not Outcome.MISSED and s.done >= now - self.over]
+        if len(recent) < MIN_REQUESTS:
+            return Observation(
+                None, f"{len(recent)} requests in the last {self.over:g} s are too few for {self.figure}"
+            )
+        value = self._value(recent, samples)
+        shown = f"{100 * value:.1f} %" if self.figure == "error_rate" else f"{value:.3f} s"
+        return Observation(value > self.limit, f"{self.figure} {shown} over {self.over:g} s, limit {self.text}")
+
+    def _value(self, recent: list[Sample], samples: list[Sample]) -> float:
+        if self.figure == "error_rate":
+            return sum(not s.ok for s in recent) / len(recent)
+        if self.figure == "downtime":  # the current outage, from the last success to the last failure
+            last = max((s.sent for s in samples if s.ok), default=min(s.sent for s in samples))
+            return max(0.0, max((s.done for s in recent if not s.ok), default=0.0) - last)
+        return quantile(sorted(s.done - s.sent if s.ok else math.inf for s in recent), float(self.figure[1:]) / 100)
+
+
+@dataclass(frozen=True)
+class Abort:
+    """The condition for undoing a fault early: any clause is true or has no data."""
+
+    clauses: tuple[Clause, ...]
+
+    @classmethod
+    def parse(cls, text: str) -> Abort:
+        """Parses comma-separated clauses. Raises `UsageError` for an invalid one."""
+        return cls(tuple(_clause(part, text) for part in text.split(",")))
+
+    def fit(self, rate: float) -> None:
+        """Raises `UsageError` if ``rate`` requests per second are too few to fill the window of a clause."""
+        for clause in self.clauses:
+            count = round(rate * clause.over, 6)
+            if count < MIN_REQUESTS:
+                longer, faster = math.ceil(1000 * MIN_REQUESTS / rate) / 1000, math.ceil(MIN_REQUESTS / clause.over)
+                raise UsageError(
+                    f"the abort condition would abort every fault for lack of data: {count:g} requests are sent in "
+                    f"{clause.over:g} s, and {MIN_REQUESTS} are needed",
+                    value=clause.text,
+                    remedy=f"write over {longer:g}s, or send {faster} requests per second",
+                )
+
+    def of(self, probe: Probe) -> Callable[[], Observation]:
+        """Returns the abort predicate on a running probe, for `pytest_k8sha.faults.chaos.experiment.Experiment`. Raises
+        as `fit` does."""
+        self.fit(probe.rate)
+
+        def look() -> Observation:
+            samples = probe.samples()
+            silent = _check_stalled(probe, samples)
+            return silent or any_of([clause.look(samples) for clause in self.clauses])
+
+        return look
+
+    def __str__(self) -> str:
+        return ", ".join(clause.text for clause in self.clauses)
+
+
+@dataclass
+class ManualAbort:
+    """An abort that another thread triggers."""
+
+    pressed: threading.Event = field(default_factory=threading.Event)
+
+    def look(self) -> Observation:
+        pressed = self.pressed.is_set()
+        return Observation(pressed, "manual abort" if pressed else "no manual abort")
+
+
+def any_of(looks: list[Observation]) -> Observation:
+    """Returns the first true observation, else the first unknown one, else a false one that combines them all."""
+    for verdict in (True, None):
+        for observation in looks:
+            if observation.holds is verdict:
+                return observation
+    return Observation(False if looks else None, "; ".join(observation.seen for observation in looks))
+
+
+def _check_stalled(probe: Probe, samples: list[Sample]) -> Observation | None:
+    """Reports a probe that has stopped producing samples. Its old samples would otherwise keep looking healthy."""
+    last = max((s.done or s.scheduled for s in samples), default=probe.began)
+    allowed = 2 * probe.timeout + 5 / probe.rate + MAX_SAMPLE_DELAY
+    silent = clock.now() - last
+    return Observation(None, f"the probe has produced no sample for {silent:.1f} s") if silent > allowed else None
+
+
+def _clause(part: str, condition: str) -> Clause:
+    match = _CLAUSE.fullmatch(part)
+    number = units.number(match["number"]) if match else None
+    if match is None or number is None:
+        raise UsageError(
+            f"cannot parse the abort condition at {part.strip()!r}",
+            value=condition,
+            remedy="write it as error_rate > 20%, error_rate > 0.2 over 10s, downtime > 5s, or p99 > 500ms",
+        )
+    metric, unit = match["figure"], match["unit"] or ""
+    window = (durations.seconds(match["over"]) or 0) if match["over"] else DEFAULT_WINDOW
+    if window <= 0:
+        raise UsageError("the window of an abort condition must be longer than 0", value=condition)
+    text = part.strip()
+    if metric == "error_rate":
+        limit = number / 100 if unit == "%" else number
+        if unit not in {"", "%"} or limit >= 1:
+            raise UsageError("error_rate must be a percentage below 100 %", value=condition, remedy="error_rate > 20%")
+        return Clause(metric, limit, window, text)
+    scale = SECONDS.get(unit)
+    if scale is None:
+        raise UsageError(f"{metric} is a duration and needs a unit", value=condition, allowed=["ms", "s", "min"])
+    if metric.startswith("p") and not 0 < (units.number(metric[1:]) or 0) < 100:
+        raise UsageError("invalid percentile", value=metric, allowed=["p1 to p99.9"])
+    return Clause(metric, number * scale, window, text)

@@ -1,0 +1,145 @@
+"""The protocol of a chaos engine, which resolves targets, injects a fault, observes its effect and undoes it.
+
+The built-in engines use the cluster's provider. An outside engine registers in `CHAOS_ENGINES`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+
+
+@dataclass(frozen=True, order=True)
+class Target:
+    """The target of a fault: a pod, a node, or a component of a control plane member.
+
+    ``uid`` is the UID of the API object, if there is one. A later object with the same name is a different target.
+    """
+
+    kind: str
+    name: str
+    namespace: str = ""
+    uid: str = ""
+    member: int = -1
+    """The index of the control plane member, from 0. For other targets, -1."""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+
+
+@dataclass(frozen=True)
+class Candidates:
+    """The targets that an experiment can choose from.
+
+    ``targets`` match the selection. ``population`` is the total against which the blast radius is computed (all running
+    pods of the namespaces, all nodes, or all members). ``counted`` names its unit, such as ``etcd members``.
+    """
+
+    targets: tuple[Target, ...]
+    population: int
+    counted: str
+    instead: str = ""
+    """If nothing matches: a message that names the missing object and lists the existing ones."""
+    beside: tuple[Target, ...] = ()
+    """Objects that are modified without being targets, such as the other side of a partition."""
+    notes: Mapping[str, str] = field(default_factory=dict)
+    """Additional notes for the report, by keyword."""
+
+
+@dataclass(frozen=True)
+class Observation:
+    """A measurement. ``holds`` is None if nothing could be measured. ``seen`` describes the result or the failure."""
+
+    holds: bool | None
+    seen: str
+    blocked: bool = field(default=False, kw_only=True)
+    """The cluster's configuration prevents the fault, so waiting for it is pointless."""
+
+    def __bool__(self) -> bool:
+        """Raises TypeError, because a truth test would confuse *false* with *not measured*."""
+        raise TypeError("an observation is not true or false; test its `holds` attribute")
+
+    @classmethod
+    def all_of(cls, seen: Sequence[Observation]) -> Observation:
+        """Returns the first unknown observation, else the first false one, else one that combines them all."""
+        for verdict in (None, False):
+            for observation in seen:
+                if observation.holds is verdict:
+                    return observation
+        return cls(bool(seen) or None, "; ".join(observation.seen for observation in seen))
+
+
+@dataclass(frozen=True)
+class Plan:
+    """An experiment spec with its targets resolved and pinned. Selectors are not evaluated again."""
+
+    order: ExperimentSpec
+    targets: tuple[Target, ...]
+    notes: Mapping[str, str] = field(default_factory=dict)
+    """The predictions of the preflight check, by risk."""
+
+    @property
+    def names(self) -> str:
+        return ", ".join(map(str, self.targets))
+
+    def undo_each(self, undo: Callable[[Target], object]) -> None:
+        """Calls ``undo`` for every target, also after one has failed. Raises `EnvironmentFailure` with all failures."""
+        failures = []
+        for target in self.targets:
+            try:
+                undo(target)
+            except K8shaError as error:
+                failures.append(f"{target}: {error}")
+        if failures:
+            raise EnvironmentFailure("; ".join(failures))
+
+
+class ChaosEngine(Protocol):
+    """Injects one family of faults into one cluster.
+
+    Every method may raise `K8shaError`. ``inject`` journals the undo action before it injects the fault, so that
+    `k8sha recover` can undo it after SIGKILL. ``recover`` is idempotent, and is also called if ``inject`` failed.
+    """
+
+    name: str
+
+    def resolve(self, order: ExperimentSpec) -> Candidates:
+        """Returns the targets that currently match the spec. Changes nothing."""
+
+    def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
+        """Describes the consequences for the chosen targets, by risk (`pytest_k8sha.faults.chaos.spec.RULES`). Changes
+        nothing."""
+
+    def steady(self, order: ExperimentSpec) -> Observation:
+        """Whether the targets are in their steady state, which is required before and after a fault."""
+
+    def inject(self, plan: Plan) -> None: ...
+
+    def observe(self, plan: Plan) -> Observation:
+        """Whether the fault is in effect. Measure this at each target; do not rely on a controller's status."""
+
+    def lasts(self, plan: Plan) -> bool:
+        """Whether the fault persists until `recover`. A network partition does; a killed pod is replaced at once."""
+
+    def recover(self, plan: Plan) -> str | None:
+        """Undoes the fault, or raises if it cannot. May return a description of the steps."""
+
+
+@dataclass(frozen=True)
+class ManifestEngine:
+    """Registers the engine that runs the manifests of one API group. ``create`` is called once per experiment."""
+
+    group: str
+    create: Callable[[Cluster], ChaosEngine]
+
+
+CHAOS_ENGINES: ExtensionPoint[ManifestEngine] = ExtensionPoint("chaos_engines")

@@ -1,0 +1,183 @@
+"""Distinguishes a PodDisruptionBudget that blocks a drain permanently from one that only delays it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import condition
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.rules.workloads import operators
+from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy
+from pytest_k8sha.rules.workloads.model import age, budget_selects, controller, is_ready, is_serving, is_terminated
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.errors import ApiError
+    from pytest_k8sha.faults.chaos.engine import Target
+    from pytest_k8sha.rules.workloads.model import Object
+
+STABLE = 3.0
+"""Seconds for which a budget and its pods must stay unchanged, so that controllers have had time to react."""
+UNSCHEDULABLE = 15.0
+"""Seconds for which a replacement pod must stay unschedulable before the drain counts as blocked."""
+BROKEN = 900.0
+"""Seconds after which a pod that is not ready is no longer expected to become ready."""
+
+SWITCHOVER_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("switchover_kinds")
+"""The custom resources, as (API group, kind), whose operator releases a pod only after a switchover to a replica."""
+
+
+@dataclass(frozen=True)
+class Blockage:
+    """Why a pod cannot be evicted. It is permanent after ``grace`` seconds without a change. ``grace`` is None where an
+    operator or a node autoscaler may still resolve it."""
+
+    reason: str
+    remedy: str
+    grace: float | None
+
+
+def is_by_budget(error: ApiError) -> bool:
+    """Whether a budget refused the eviction, and not a webhook or a busy API server."""
+    if error.status == 500:
+        return "more than one PodDisruptionBudget" in error.message
+    causes = error.details.get("causes") or []
+    return error.status == 429 and any(cause.get("reason") == "DisruptionBudget" for cause in causes)
+
+
+class BlockingBudgets:
+    """Tracks the refused evictions of one drain. ``pods`` are the pods of the cluster before the first eviction."""
+
+    def __init__(self, cluster: Cluster, pods: Iterable[Object]) -> None:
+        self._cluster = cluster
+        self._before = [pod for pod in pods if preflight.runs(pod)]
+        self._since: dict[Target, tuple[object, float]] = {}
+
+    def permanent(self, refused: Collection[Target], *, timed_out: bool) -> dict[Target, Blockage]:
+        """Returns the pods whose eviction is blocked permanently. If the drain has ``timed_out``, this includes pods
+        that an operator might have released."""
+        blockages = {}
+        for namespace in sorted({target.namespace for target in refused}):
+            budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list(namespace)
+            pods = [pod for pod in self._cluster.resource("v1", "Pod").list(namespace) if not is_terminated(pod)]
+            for pod in pods:
+                target = preflight.pod_target(pod)
+                if target not in refused:
+                    continue
+                matching = [budget for budget in budgets if budget_selects(budget, pod["metadata"])]
+                blockage = self._blockage(matching, pods)
+                selected = {p["metadata"]["uid"] for b in matching for p in pods if budget_selects(b, p["metadata"])}
+                unchanged = self._unchanged(target, (blockage, selected))
+                if blockage and (timed_out if blockage.grace is None else unchanged >= blockage.grace):
+                    blockages[target] = blockage
+        return blockages
+
+    def _unchanged(self, target: Target, state: object) -> float:
+        """Returns the seconds since the state last changed."""
+        if target not in self._since or self._since[target][0] != state:
+            self._since[target] = state, clock.now()
+        return clock.now() - self._since[target][1]
+
+    def _blockage(self, budgets: list[Object], pods: list[Object]) -> Blockage | None:
+        if not budgets:
+            return None
+        if len(budgets) > 1:
+            return Blockage(
+                f"PodDisruptionBudgets {' and '.join(map(_name, budgets))} select the same pod, and the API server "
+                "refuses to evict such a pod",
+                "change their selectors so that exactly one of them selects each pod",
+                STABLE,
+            )
+        [budget] = budgets
+        name = f"PodDisruptionBudget {_name(budget)} ({bound(budget)})"
+        status = condition(budget, "DisruptionAllowed")
+        if status.get("reason") == "SyncFailed":
+            return Blockage(
+                f"{name} allows no eviction, because its pods cannot be counted: {status.get('message')}",
+                "set spec.minAvailable to a number; other values need a controller with a scale subresource",
+                STABLE,
+            )
+        selected = [pod for pod in pods if budget_selects(budget, pod["metadata"])]
+        expected = self._expected(budget, selected)
+        required = desired_healthy(budget, expected)
+        if required < expected:
+            return self._without_replacement(name, selected, required)
+        all_ready = "its only pod is ready" if expected == 1 else f"all {expected} pods are ready"
+        managed = _is_managed(budget, selected, pods)
+        return Blockage(
+            f"{name} allows no eviction even when {all_ready}",
+            "run a second replica and have the operator move the pod, or change the budget in the operator's resource"
+            if managed or budget["metadata"].get("ownerReferences")
+            else "run two or more replicas, and give the budget spec.maxUnavailable: 1 instead of its current value",
+            None if managed else STABLE,
+        )
+
+    def _expected(self, budget: Object, selected: list[Object]) -> int:
+        """Returns the number of pods that the budget will select when all replacements exist."""
+        counts = Counter(preflight.workload_key(pod) for pod in selected if preflight.runs(pod))
+        counts |= Counter(preflight.workload_key(p) for p in self._before if budget_selects(budget, p["metadata"]))
+        namespace = budget["metadata"]["namespace"]
+        for key, owner in {preflight.workload_key(pod): controller(pod) for pod in selected}.items():
+            if owner.get("apiVersion") == "apps/v1" and owner["kind"] in {"ReplicaSet", "StatefulSet"}:
+                workload = self._cluster.resource("apps/v1", owner["kind"]).find(owner["name"], namespace)
+                spec = workload["spec"] if workload else None
+                if spec and budget_selects(budget, {**spec["template"]["metadata"], "namespace": namespace}):
+                    counts[key] = max(counts[key], spec["replicas"])
+        return counts.total()
+
+    def _without_replacement(self, name: str, selected: list[Object], required: int) -> Blockage | None:
+        """Returns the blockage if the budget is waiting for pods that do not become ready. On an existing cluster, a
+        node autoscaler may still resolve it."""
+        unready = [pod for pod in selected if not is_serving(pod)]
+        if not unready or len(selected) - len(unready) > required:
+            return None
+        scheduled_conditions = [condition(pod, "PodScheduled") for pod in unready]
+        if not all(status.get("reason") == "Unschedulable" for status in scheduled_conditions):
+            if not all(_is_broken(pod) or _backs_off(pod) for pod in unready):
+                return None
+            names = preflight.join_names(pod["metadata"]["name"] for pod in unready)
+            return Blockage(
+                f"{name} allows no eviction, because these pods do not become ready: {names}",
+                "repair those pods; spec.unhealthyPodEvictionPolicy: AlwaysAllow lets a drain evict them meanwhile",
+                STABLE if all(map(_is_broken, unready)) else None,
+            )
+        return Blockage(
+            f"{name} allows no eviction until a replacement is ready, and no node accepts it: "
+            f"{scheduled_conditions[0].get('message')}",
+            "add a node that accepts the replacement, or relax the constraint that the scheduler names",
+            UNSCHEDULABLE if self._cluster.state.made else None,
+        )
+
+
+def _is_managed(budget: Object, selected: list[Object], pods: list[Object]) -> bool:
+    """Whether an operator may release the pod: it owns the budget; or the budget selects a role that can move to
+    another replica, such as the primary of a database; or it selects the one pod of a custom resource, as a storage
+    operator does until a node's volumes are detached."""
+    owners = {preflight.workload_key(pod) for pod in selected}
+    replicas = sum(preflight.workload_key(pod) in owners for pod in pods)
+    owner = operators.kind_of(controller(selected[0]))
+    if replicas == 1 and "." in owner[0]:
+        return owner not in SWITCHOVER_KINDS  # it has no replica to switch over to
+    return replicas > len(selected) or bool(budget["metadata"].get("ownerReferences"))
+
+
+def _is_broken(pod: Object) -> bool:
+    """Whether a pod has not been ready for much longer than pods take to start."""
+    since = condition(pod, "Ready").get("lastTransitionTime")
+    return bool(since) and not is_ready(pod) and age(str(since)) > BROKEN
+
+
+def _backs_off(pod: Object) -> bool:
+    status = pod.get("status") or {}
+    containers = [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]
+    return any("BackOff" in ((c.get("state") or {}).get("waiting") or {}).get("reason", "") for c in containers)
+
+
+def _name(budget: Object) -> str:
+    return f"{budget['metadata']['namespace']}/{budget['metadata']['name']}"

@@ -1,0 +1,278 @@
+"""Node faults: power loss, a stopped kubelet, a partition from the API server, cordon and drain."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import undo
+from pytest_k8sha.clusters.kube.objects import controller, labels_of
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.clusters.undo import Undo
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.engines.blocking_budgets import Blockage, BlockingBudgets, is_by_budget
+from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_partitions
+from pytest_k8sha.faults.chaos.engines.pods import evict
+from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.rules.workloads import node_roles
+from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE, is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import Plan
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes
+
+Object = dict[str, Any]
+
+MERGE = "application/merge-patch+json"
+
+CONDITION_TAINT_PREFIX = "node.kubernetes.io/"
+"""The prefix of the taints that Kubernetes adds and removes according to node conditions."""
+
+
+def node_fault_spec(name: str, action: str, nodes: Iterable[str], within: float) -> ExperimentSpec:
+    """Returns the spec of a fault on these nodes, whose effect must be verified ``within`` that many seconds. It
+    accepts outages and PodDisruptionBudget violations, because the calling check reports them."""
+    return order(
+        name,
+        action,
+        nodes={"names": sorted(nodes)},
+        blastRadius="100%",
+        accept=["outage", "budget", "foreign"],
+        proveWithin=f"{within:g}s",
+        recoverWithin="180s",
+    )
+
+
+class NodesEngine:
+    """Stops nodes and kubelets, and cordons and drains nodes (see `pytest_k8sha.faults.chaos.engine`).
+
+    After a drain, ``blocked`` has the pods that could not be evicted, with the last response of the API server. Such a
+    drain does not count as injected, unless ``partly`` is set because the caller evaluates those pods. ``blockages``
+    has the pods that a PodDisruptionBudget blocks permanently. The drain does not wait for them. With
+    ``only`` (namespaces and names), a drain evicts no other pods, like ``kubectl drain --pod-selector``.
+    """
+
+    name = "nodes"
+
+    def __init__(self, cluster: Cluster, *, partly: bool = False, only: Collection[tuple[str, str]] = ()) -> None:
+        self._cluster, self._partly, self._only = cluster, partly, only
+        self._entries: dict[str, int] = {}
+        self._waiting: set[Target] = set()
+        self._refused: set[Target] = set()
+        """The pending pods whose last eviction a PodDisruptionBudget refused."""
+        self._window = clock.Deadline(0)
+        self._taints: dict[str, set[str]] = {}
+        """The permanent taints of each node when the targets were resolved."""
+        self.blocked: dict[Target, str] = {}
+        self.blockages: dict[Target, Blockage] = {}
+        self._budgets = BlockingBudgets(cluster, ())
+        self.evicted: dict[Target, float] = {}
+        """When the API server accepted each eviction, on the monotonic clock."""
+        self.left: list[Target] = []
+        """Pods that the drain skips, because no controller would recreate them."""
+
+    def resolve(self, order: ExperimentSpec) -> Candidates:
+        selection = _selection_of(order)
+        nodes = self._cluster.resource("v1", "Node").list()
+        unknown = set(selection.names) - {n["metadata"]["name"] for n in nodes}
+        if unknown:
+            raise UsageError(
+                f"{order.name}: cluster {self._cluster.name} has no such node",
+                value=", ".join(sorted(unknown)),
+                allowed=[n["metadata"]["name"] for n in nodes],
+            )
+        if order.spec.action == "partition":
+            provider_partitions(self._cluster)
+            if any(node_roles.is_control_plane(n) and _fits(n, selection) for n in nodes):
+                raise UsageError(f"{order.name}: a control plane node cannot be partitioned from its own API server")
+        self._taints = {
+            n["metadata"]["name"]: {key for key in _taints(n) if not key.startswith(CONDITION_TAINT_PREFIX)}
+            for n in nodes
+        }
+        matching = [n for n in nodes if is_ready(n) and _fits(n, selection)]
+        targets = tuple(Target("Node", n["metadata"]["name"], uid=n["metadata"]["uid"]) for n in matching)
+        return Candidates(targets, len(nodes), "nodes", "" if targets else _why_no_target(selection, nodes))
+
+    def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
+        if order.spec.action == "cordon":
+            return {}
+        pods, lost = self._cluster.resource("v1", "Pod").list(), {t.name for t in chosen}
+        if order.spec.action == "drain":
+            pods = [p for p in pods if preflight.owner_of(p)]
+        budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list()
+        affected_uids = [
+            p["metadata"]["uid"] for p in pods if p["spec"].get("nodeName") in lost and not _is_skipped_by_drain(p)
+        ]
+        risks = preflight.pod_risks([p for p in pods if preflight.runs(p)], budgets, affected_uids)
+        del risks["system"]  # every node runs system pods
+        if order.spec.action == "drain":
+            del risks["budget"]  # the eviction API enforces budgets
+        return risks
+
+    def steady(self, order: ExperimentSpec) -> Observation:
+        """Whether every selected node is Ready and has no new taints. A dedicated node may keep the taints that it
+        had."""
+        selection = _selection_of(order)
+        nodes = [n for n in self._cluster.resource("v1", "Node").list() if _fits(n, selection)]
+        for node in nodes:
+            name = node["metadata"]["name"]
+            taints = _taints(node) - {CONTROL_PLANE} - self._taints.get(name, set())
+            if not is_ready(node) or taints:
+                reason = f"taints {', '.join(sorted(taints))}" if is_ready(node) else "not Ready"
+                return Observation(holds=False, seen=f"node {name}: {reason}")
+        return Observation(holds=bool(nodes) or None, seen=f"{len(nodes)} nodes are Ready and schedulable")
+
+    def inject(self, plan: Plan) -> None:
+        action = plan.order.spec.action
+        for target in plan.targets:
+            match action:
+                case "stop":
+                    self._cluster.faults.stop_heartbeat(target.name)
+                case "stop-kubelet":
+                    self._cluster.faults.stop_kubelet(target.name)
+                case "partition":
+                    provider_partitions(self._cluster).partition(target.name, "", api_endpoints(self._cluster))
+                case "cordon" | "drain":
+                    self._cordon(target.name)
+                case _:
+                    raise UsageError("this engine has no such action", value=action)
+        if action == "drain":
+            self._window = clock.Deadline(plan.order.spec.prove_within)
+            pods = self._cluster.resource("v1", "Pod").list()
+            self._waiting, self._budgets = self._pods_to_evict(plan, pods), BlockingBudgets(self._cluster, pods)
+
+    def observe(self, plan: Plan) -> Observation:
+        """Whether the cluster has noticed the lost nodes, or the drain has evicted all pods.
+
+        Evictions are sent from here, so that the abort condition is evaluated between attempts.
+        """
+        action = plan.order.spec.action
+        for target in plan.targets:
+            node = self._cluster.resource("v1", "Node").find(target.name)
+            if node is None:
+                return Observation(holds=None, seen=f"{target} no longer exists")
+            if action in {"cordon", "drain"}:
+                if not (node.get("spec") or {}).get("unschedulable"):
+                    return Observation(holds=False, seen=f"{target} is still schedulable")
+            elif is_ready(node):
+                return Observation(holds=False, seen=f"{target} is Ready")
+        if action == "drain":
+            return self._drain(plan)
+        return Observation(
+            holds=True, seen=f"{plan.names} {'is unschedulable' if action == 'cordon' else 'is not Ready'}"
+        )
+
+    def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
+        return True
+
+    def recover(self, plan: Plan) -> None:
+        match plan.order.spec.action:
+            case "stop":
+                plan.undo_each(lambda target: self._cluster.faults.resume_heartbeat(target.name))
+            case "stop-kubelet":
+                plan.undo_each(lambda target: self._cluster.faults.start_kubelet(target.name))
+            case "partition":
+                plan.undo_each(lambda target: provider_partitions(self._cluster).rejoin(target.name, ""))
+            case _:  # API requests only, so this works without a provider
+                plan.undo_each(lambda target: self._uncordon(target.name))
+
+    # --- cordon and drain --------------------------------------------------------------------------------------------
+
+    def _cordon(self, node: str) -> None:
+        uncordon = Undo("PATCH", f"/api/v1/nodes/{node}", {"spec": {"unschedulable": None}}, MERGE)
+        self._entries[node] = undo.begin(self._cluster, f"Node {node}", [uncordon])
+        self._cluster.resource("v1", "Node").patch(node, {"spec": {"unschedulable": True}})
+
+    def _uncordon(self, node: str) -> None:
+        if node in self._entries:
+            self._cluster.resource("v1", "Node").patch(node, {"spec": {"unschedulable": None}})
+            undo.end(self._cluster, self._entries.pop(node))
+
+    def _pods_to_evict(self, plan: Plan, pods: list[Object]) -> set[Target]:
+        """Returns the pods to evict. Pods without a controller go to `left`, as with `kubectl drain`."""
+        names = {target.name for target in plan.targets}
+        evictable = [
+            p for p in pods if p["spec"].get("nodeName") in names and not _is_skipped_by_drain(p) and preflight.runs(p)
+        ]
+        if self._only:
+            evictable = [p for p in evictable if (p["metadata"]["namespace"], p["metadata"]["name"]) in self._only]
+        self.left = sorted(preflight.pod_target(p) for p in evictable if not preflight.owner_of(p))
+        return {preflight.pod_target(p) for p in evictable if preflight.owner_of(p)}
+
+    def _drain(self, plan: Plan) -> Observation:
+        """Retries the pending evictions, including those that a budget refused, until ``proveWithin`` has passed. Pods
+        that remain are reported in ``blocked``."""
+        if not (self._window.passed and self.blocked):  # try each pod at least once
+            self._evict()
+        self.blockages = self._budgets.permanent(self._refused, timed_out=self._window.passed)
+        if self.blockages and not self._partly:
+            reasons = dict.fromkeys(f"{b.reason}; remedy: {b.remedy}" for b in self.blockages.values())
+            return Observation(
+                holds=False, seen=f"the drain of {plan.names} cannot finish: {'; '.join(reasons)}", blocked=True
+            )
+        description = f"{plan.names} is cordoned, and {len(self.evicted)} pods were evicted"
+        if self.left:
+            description += f"; not evicted, because they have no controller: {', '.join(map(str, self.left))}"
+        if self.blocked:
+            why = "; ".join(f"{target}: {reason}" for target, reason in sorted(self.blocked.items()))
+            ended = self._window.passed or self.blocked.keys() <= self.blockages.keys()
+            return Observation(self._partly and ended, f"{description}; could not be evicted: {why}")
+        return Observation(bool(self.evicted) or self._partly, description)
+
+    def _evict(self) -> None:
+        for target in sorted(self._waiting):
+            self._refused.discard(target)
+            try:
+                evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
+            except ApiError as error:
+                self.blocked[target] = f"{error.status} {error.why}"
+                if is_by_budget(error):
+                    self._refused.add(target)
+                continue
+            except RequestError as error:
+                self.blocked[target] = str(error)
+                continue
+            self.evicted[target] = clock.now()
+            self.blocked.pop(target, None)
+            self._waiting.discard(target)
+
+
+def _is_skipped_by_drain(pod: Object) -> bool:
+    """Whether a drain skips the pod: a DaemonSet pod or a static pod (`kubectl drain --ignore-daemonsets`)."""
+    return controller(pod).get("kind") in {"DaemonSet", "Node"}
+
+
+def _taints(node: Object) -> set[str]:
+    """Returns the keys of the taints that prevent scheduling."""
+    return {t["key"] for t in (node.get("spec") or {}).get("taints") or [] if t["effect"] != "PreferNoSchedule"}
+
+
+def _fits(node: Object, selection: Nodes) -> bool:
+    labels = labels_of(node)
+    if selection.names:
+        return node["metadata"]["name"] in selection.names
+    if node_roles.is_control_plane(node):
+        return False
+    if selection.zone and labels.get(ZONE) != selection.zone:
+        return False
+    return selects(selection.selector.as_labels(), labels)
+
+
+def _why_no_target(selection: Nodes, nodes: list[Object]) -> str:
+    """Explains why a selection matches no node."""
+    zones = {labels_of(node).get(ZONE, "") for node in nodes} - {""}
+    if selection.zone and selection.zone not in zones:
+        return f"no such zone {selection.zone}; there are {preflight.join_names(zones)}"
+    names = preflight.join_names(node["metadata"]["name"] for node in nodes)
+    return f"no Ready node has these labels; there are {names}"
+
+
+def _selection_of(experiment: ExperimentSpec) -> Nodes:
+    if experiment.spec.nodes is None:
+        raise UsageError(f"{experiment.name}: this engine needs the block `nodes`", value=experiment.spec.block)
+    return experiment.spec.nodes

@@ -1,0 +1,213 @@
+"""Network partitions: pods lose their connections to other pods, to the API server, or to both.
+
+All other traffic continues, so clients still reach the pods. That is how a split brain happens.
+"""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Protocol, cast
+
+from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.clusters.providers.base import Address, SupportsPartitions
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.chaos.engine import Plan, Target
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide
+
+CAPABILITY = "faults:partitions"
+
+
+class Partitioner(Protocol):
+    """Drops the packets of pods. Every method may raise `K8shaError`."""
+
+    def partition(self, pod: Object, addresses: Sequence[Address]) -> None:
+        """Journals the fault, then drops the packets between the pod and the addresses, in both directions."""
+
+    def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
+        """Returns the addresses that answer a TCP connection from the pod. A refusal is an answer."""
+
+    def rejoin(self, pod: Object) -> None:
+        """Undoes `partition`. Idempotent."""
+
+
+@dataclass(frozen=True)
+class PartitionBackend:
+    """Partitions pods where the provider cannot. ``create`` returns None if the cluster lacks the system ``name``."""
+
+    name: str
+    create: Callable[[Cluster], Partitioner | None]
+
+
+PARTITION_BACKENDS: ExtensionPoint[PartitionBackend] = ExtensionPoint("partition_backends")
+
+
+class _ProviderPartitioner:
+    def __init__(self, faults: SupportsPartitions) -> None:
+        self._faults = faults
+
+    def partition(self, pod: Object, addresses: Sequence[Address]) -> None:
+        self._faults.partition(pod["spec"]["nodeName"], pod["metadata"]["uid"], addresses)
+
+    def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
+        return self._faults.reaches(pod["spec"]["nodeName"], pod["metadata"]["uid"], addresses)
+
+    def rejoin(self, pod: Object) -> None:
+        self._faults.rejoin(pod["spec"]["nodeName"], pod["metadata"]["uid"])
+
+
+def provider_partitions(cluster: Cluster) -> SupportsPartitions:
+    """Returns the provider's journalled partitions. Raises `NotEvaluated` if it has none."""
+    if cluster.capabilities.missing([CAPABILITY]):
+        raise NotEvaluated(f"the provider of cluster {cluster.name} cannot partition the network", allowed=["kind"])
+    return cast("SupportsPartitions", cluster.faults)
+
+
+def partitioner_of(cluster: Cluster) -> Partitioner:
+    """Returns the provider's partitioner, or that of an installed system. Raises `NotEvaluated` without one."""
+    if not cluster.capabilities.missing([CAPABILITY]):
+        return _ProviderPartitioner(provider_partitions(cluster))
+    for backend in PARTITION_BACKENDS:
+        if partitioner := backend.create(cluster):
+            return partitioner
+    systems = " or ".join(backend.name for backend in PARTITION_BACKENDS) or "a chaos engine"
+    raise NotEvaluated(
+        f"nothing on cluster {cluster.name} can partition the network", remedy=f"install {systems}, or use kind"
+    )
+
+
+def api_endpoints(cluster: Cluster) -> list[Address]:
+    """Returns the addresses behind the Service ``kubernetes``."""
+    slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice")
+    return [
+        Address(ip, port["port"], only_port=True)
+        for item in slices.list("default", labels="kubernetes.io/service-name=kubernetes")
+        for port in item.get("ports") or []
+        for endpoint in item.get("endpoints") or []
+        for ip in endpoint["addresses"]
+    ]
+
+
+class PartitionEngine:
+    """Runs the action ``partition`` on pods (see `pytest_k8sha.faults.chaos.engine`). The targets also lose their
+    connections to the pods ``remote``, which get no fault themselves."""
+
+    name = "partition"
+
+    def __init__(self, cluster: Cluster, partitioner: Partitioner | None = None, remote: Sequence[Object] = ()) -> None:
+        self._remote = [address for pod in remote for address in _pod_addresses(pod)]
+        self._cluster, self._pods_engine = cluster, PodsEngine(cluster)
+        self._partitioner = partitioner or partitioner_of(cluster)
+        self._cuts: list[_Cut] = []
+
+    def resolve(self, order: ExperimentSpec) -> Candidates:
+        candidates, other = self._pods_engine.resolve(order), _other_side(order)
+        peers = tuple(preflight.pod_target(pod) for pod in self._peers(other))
+        if other.pods and not set(peers) - set(candidates.targets):
+            return replace(candidates, targets=(), instead="`from.pods` matches no other running pod")
+        return replace(candidates, beside=peers)
+
+    def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
+        return self._pods_engine.risks(order, chosen)
+
+    def steady(self, order: ExperimentSpec) -> Observation:
+        return self._pods_engine.steady(order)
+
+    def inject(self, plan: Plan) -> None:
+        other, uids = _other_side(plan.order), {target.uid for target in plan.targets}
+        targets = [self._cluster.resource("v1", "Pod").get(t.name, t.namespace) for t in plan.targets]
+        peers = [pod for pod in self._peers(other) if pod["metadata"]["uid"] not in uids]
+        for pod in (*targets, *peers):
+            if pod["spec"].get("hostNetwork"):
+                raise Inconclusive(f"{preflight.pod_target(pod)} uses its node's network, so it cannot be partitioned")
+        addresses = [address for pod in peers for address in _pod_addresses(pod)]
+        api = self._api_addresses() if other.api_server else []
+        cuts = [_Cut(pod, self._partitioner.reaches(pod, [*addresses, *api])) for pod in targets]
+        for cut in cuts:
+            if not cut.reached:
+                raise Inconclusive(
+                    f"{preflight.pod_target(cut.pod)} cannot reach the other side even without a partition, so the "
+                    "effect of one cannot be measured",
+                    value=", ".join(map(str, [*addresses, *api])),
+                )
+        blocked = list(dict.fromkeys([*addresses, *self._remote, *self._service_addresses(peers), *api]))
+        for cut in cuts:
+            self._cuts.append(cut)
+            self._partitioner.partition(cut.pod, blocked)
+
+    def observe(self, plan: Plan) -> Observation:  # noqa: ARG002 - part of the Protocol
+        def observe(cut: _Cut) -> Observation:
+            target = preflight.pod_target(cut.pod)
+            current = self._cluster.resource("v1", "Pod").find(target.name, target.namespace)
+            if current is None or current["metadata"]["uid"] != target.uid:
+                return Observation(holds=False, seen=f"{target} was deleted")
+            if reached := self._partitioner.reaches(cut.pod, cut.reached):
+                return Observation(holds=False, seen=f"{target} still reaches {', '.join(map(str, reached))}")
+            return Observation(holds=True, seen=f"{target} no longer reaches {', '.join(map(str, cut.reached))}")
+
+        with ThreadPoolExecutor(8) as pool:
+            return Observation.all_of(list(pool.map(observe, self._cuts)))
+
+    def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
+        return True
+
+    def recover(self, plan: Plan) -> None:
+        pods = {cut.pod["metadata"]["uid"]: cut.pod for cut in self._cuts}
+        partitioned = replace(plan, targets=tuple(target for target in plan.targets if target.uid in pods))
+        partitioned.undo_each(lambda target: self._partitioner.rejoin(pods[target.uid]))
+        self._cuts = []
+
+    def _peers(self, other: OtherSide) -> list[Object]:
+        if other.pods is None:
+            return []
+        pods = [pod for name in other.pods.namespaces for pod in self._cluster.resource("v1", "Pod").list(name)]
+        return preflight.fitting_pods(pods, other.pods)
+
+    def _api_addresses(self) -> list[Address]:
+        service = self._cluster.resource("v1", "Service").get("kubernetes", "default")["spec"]
+        virtual = [
+            Address(ip, port["port"], only_port=True) for ip in service["clusterIPs"] for port in service["ports"]
+        ]
+        return [*virtual, *api_endpoints(self._cluster)]
+
+    def _service_addresses(self, peers: Sequence[Object]) -> list[Address]:
+        """Returns the cluster IPs that lead to the peers. Inside the pod, their packets carry these addresses."""
+        return [
+            Address(ip, 0)
+            for namespace in sorted({pod["metadata"]["namespace"] for pod in peers})
+            for service in self._cluster.resource("v1", "Service").list(namespace)
+            if (selector := service["spec"].get("selector"))
+            and any(p["metadata"]["namespace"] == namespace and selector.items() <= labels_of(p).items() for p in peers)
+            for ip in service["spec"].get("clusterIPs") or []
+            if ip != "None"
+        ]
+
+
+@dataclass(frozen=True)
+class _Cut:
+    """A target, and the addresses that it reached before the partition."""
+
+    pod: Object
+    reached: list[Address]
+
+
+def _pod_addresses(pod: Object) -> list[Address]:
+    """The port is used to measure the effect. Without a declared one, a refusal from port 9 shows connectivity too."""
+    ports = [p for c in pod["spec"]["containers"] for p in c.get("ports") or [] if p.get("protocol", "TCP") == "TCP"]
+    return [Address(ip["ip"], ports[0]["containerPort"] if ports else 9) for ip in pod["status"].get("podIPs") or []]
+
+
+def _other_side(order: ExperimentSpec) -> OtherSide:
+    if order.spec.other_side is None:
+        raise UsageError(f"{order.name}: a partition of pods needs the block `from`")
+    return order.spec.other_side

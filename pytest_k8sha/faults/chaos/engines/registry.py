@@ -1,0 +1,62 @@
+"""Chooses the engine for an experiment: by its target block, or by the API group of its manifest."""
+
+from __future__ import annotations
+
+from collections import ChainMap
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.faults.chaos.engine import CHAOS_ENGINES
+from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
+from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
+from pytest_k8sha.faults.chaos.engines.partition import PartitionEngine
+from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import ChaosEngine
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+
+    Engines = Mapping[str, Callable[[Cluster], ChaosEngine]]
+
+ENGINES: Engines = {"members": MembersEngine, "nodes": NodesEngine, "pods": PodsEngine}
+"""The built-in engine for each target block."""
+
+
+class _InstalledEngines(Mapping[str, "Callable[[Cluster], ChaosEngine]"]):
+    """A view of `CHAOS_ENGINES` by API group. It imports no engine until it is read."""
+
+    def __getitem__(self, group: str) -> Callable[[Cluster], ChaosEngine]:
+        return {engine.group: engine.create for engine in CHAOS_ENGINES}[group]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(dict.fromkeys(engine.group for engine in CHAOS_ENGINES))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]  # only the first map is written
+"""The engine for each API group whose manifests an experiment may contain."""
+
+
+def engine_for(cluster: Cluster, order: ExperimentSpec, more: Engines = MappingProxyType({})) -> ChaosEngine:
+    """Returns a new engine for the experiment. ``more`` adds engines by API group, as the
+    ``pytest_k8sha_chaos_engines`` hook does.
+
+    Raises `NotEvaluated` if no engine handles the API group of the manifest.
+    """
+    block = order.spec.manifest
+    if order.spec.other_side is not None:
+        return PartitionEngine(cluster)
+    if block is None:
+        return ENGINES[order.spec.block](cluster)
+    group = str(block.object.get("apiVersion", "")).partition("/")[0]
+    engines = {**MANIFESTS, **more}
+    if group not in engines:
+        raise NotEvaluated(f"{order.name}: no chaos engine supports this API group", value=group, allowed=engines)
+    return engines[group](cluster)

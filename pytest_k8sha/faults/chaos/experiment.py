@@ -1,0 +1,390 @@
+"""Runs one fault against its targets, within a blast radius, in timed phases.
+
+    preflight → steady before → inject → prove → hold → recover → steady after
+
+If the effect of the fault cannot be measured, the experiment is inconclusive. The fault is always undone.
+"""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, nullcontext, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.chaos import preflight
+from pytest_k8sha.faults.chaos.engine import Observation
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes.outage import Fault
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from contextlib import AbstractContextManager
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.engine import ChaosEngine, Plan, Target
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.rules.judge import Judge
+
+RECHECK_TIMEOUT = 15.0
+"""Seconds allowed for confirming that the fault is still in effect before it is undone. A failed measurement is
+retried; one that shows that the fault has ended is final."""
+
+ABORT_POLL_INTERVAL = 0.5
+"""Seconds between evaluations of the abort condition while a fault is held."""
+
+SETTLE = 60.0
+"""Seconds to wait for the steady state before a fault, because another test may just have ended."""
+
+_LOCK_MARGIN = 120.0
+"""Seconds added to the lock's duration, beyond the timeouts of all phases."""
+
+
+class Aborted(Inconclusive):
+    """The abort condition was met or had no data. The fault was undone."""
+
+
+class Blocked(K8shaError, AssertionError):
+    """The cluster's configuration prevents the operation, as when a PodDisruptionBudget blocks a drain permanently.
+    That is a failure, not an inconclusive result."""
+
+    exit_code = 1
+
+
+class NotRecovered(EnvironmentFailure):
+    """The fault could not be undone, or the steady state did not return. The message lists every reason."""
+
+
+@dataclass
+class Phase:
+    """One phase, timed in seconds from the start of the experiment. ``ok`` is None until it has a result."""
+
+    name: str
+    began: float
+    ended: float | None = None
+    ok: bool | None = None
+    said: str = ""
+
+    def as_dict(self) -> dict[str, Any]:
+        ended = None if self.ended is None else round(self.ended, 3)
+        return {"phase": self.name, "began": round(self.began, 3), "ended": ended, "ok": self.ok, "said": self.said}
+
+
+@dataclass
+class Report:
+    """The result of an experiment. Phase times are relative to ``origin``, which is on the monotonic clock."""
+
+    name: str
+    title: str
+    targets: tuple[Target, ...] = ()
+    notes: dict[str, str] = field(default_factory=dict)
+    phases: list[Phase] = field(default_factory=list)
+    origin: float = field(default_factory=clock.now)
+
+    def phase(self, name: str) -> Phase:
+        """Raises KeyError for a phase that was not reached."""
+        for phase in self.phases:
+            if phase.name == name:
+                return phase
+        raise KeyError(name)
+
+    @property
+    def injected(self) -> tuple[float, float]:
+        """When the injection began and ended, on the monotonic clock."""
+        phase = self.phase("inject")
+        return self.origin + phase.began, self.origin + (phase.began if phase.ended is None else phase.ended)
+
+    @property
+    def effect(self) -> str:
+        """The evidence that the fault took effect."""
+        return self.phase("prove").said
+
+    def as_fault(self) -> Fault | None:
+        """Returns the experiment as a fault for a probe's timeline; None if it never reached the injection.
+
+        The fault began between the start of the injection and the verification of its effect. It ended with the
+        recovery phase.
+        """
+        phases = {phase.name: phase for phase in self.phases}
+        if "inject" not in phases:
+            return None
+
+        def ended(*names: str) -> float | None:
+            times = [phases[name].ended for name in names if name in phases]
+            return next((self.origin + at for at in times if at is not None), None)
+
+        return Fault(f"{self.name}: {self.title}", self.injected[0], ended("prove", "inject"), ended("recover"))
+
+    def as_dict(self) -> dict[str, Any]:
+        return {
+            "experiment": self.name,
+            "title": self.title,
+            "targets": [str(target) for target in self.targets],
+            "notes": dict(self.notes),
+            "phases": [phase.as_dict() for phase in self.phases],
+        }
+
+
+class Experiment:
+    """One fault on one cluster.
+
+    ``steady`` is checked in addition to the engine's steady state. ``abort`` must have data and be false before the
+    injection. After that, the fault is undone as soon as ``abort`` is true or has no data. ``hand`` is a manual abort,
+    which works at any time. ``tell`` is called when each phase begins and ends.
+
+    ``folder`` holds the lock files, and defaults to the user's state folder. ``within`` is a lock that is already held,
+    or an enclosing experiment that holds it.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        order: ExperimentSpec,
+        engine: ChaosEngine,
+        *,
+        steady: Callable[[], Observation] | None = None,
+        abort: Callable[[], Observation] | None = None,
+        hand: Callable[[], Observation] | None = None,
+        tell: Callable[[Phase], None] | None = None,
+        folder: Path | None = None,
+        within: Experiment | ClusterLock | None = None,
+    ) -> None:
+        self.cluster, self.order, self.engine = cluster, order, engine
+        self._steady, self._abort, self._manual_abort = steady, abort, hand
+        self._on_phase, self._folder = tell, folder
+        self._within, self._undone_early = within, False
+        self.report = Report(order.name, order.title)
+
+    def preflight(self) -> Plan:
+        """Resolves the targets, checks the risks, and returns the plan. Changes nothing.
+
+        Raises `pytest_k8sha.faults.chaos.preflight.Refused` with every reason, or `NotEvaluated` if the impact ceiling
+        is below *disrupt*.
+        """
+        self._check_ceiling()
+        candidates = self.engine.resolve(self.order)
+        targets = preflight.choose(candidates.targets, self.order.spec.choice, self.order.spec.seed)
+        risks = {name: list(reasons) for name, reasons in self.engine.risks(self.order, targets).items()}
+        risks["foreign"] = self._foreign(tuple(dict.fromkeys((*targets, *candidates.beside))))
+        return preflight.plan(self.order, candidates, risks, targets)
+
+    def _check_ceiling(self) -> None:
+        if self.cluster.ceiling < Impact.DISRUPT:
+            raise NotEvaluated(
+                f"cluster {self.cluster.name} has the impact ceiling {self.cluster.ceiling}; faults need disrupt",
+                remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…",
+            )
+
+    def run(self) -> Report:
+        """Runs all phases, and holds the fault for the time that the spec gives."""
+        with self.running() as experiment:
+            experiment.hold(self.order.spec.hold)
+        return self.report
+
+    @contextmanager
+    def running(self) -> Iterator[Experiment]:
+        """Injects and verifies the fault before the block, and undoes it afterwards.
+
+        Raises `NotEvaluated`, `Refused` or `Locked` before anything is changed. Raises `Inconclusive` if the cluster
+        was not steady, no effect was measured, or the effect did not last; `Blocked` if a drain cannot finish; and
+        `NotRecovered` with all errors of the recovery.
+        """
+        self.report = Report(self.order.name, self.order.title)
+        self._undone_early = False
+        self._check_ceiling()  # before the lock, because creating it changes the cluster
+        with self._lock():
+            with self._phase("preflight") as phase:
+                plan = self.preflight()
+                self.report.targets, self.report.notes = plan.targets, dict(plan.notes)
+                phase.said = "; ".join([plan.names, *(f"{rule}: {note}" for rule, note in plan.notes.items())])
+            with self._phase("steady before") as phase:
+                phase.said = self._wait_for(self._can_inject, SETTLE, "the steady state before the fault").seen
+            first_error: BaseException | None = None
+            try:
+                with self._phase("inject") as phase:
+                    self.engine.inject(plan)
+                    phase.said = f"{self.order.title}: {plan.names}"
+                with self._phase("prove") as phase:
+                    within = self.order.spec.prove_within
+                    effect = self._wait_for(lambda: self._observe_effect(plan), within, "the effect of the fault")
+                    if effect.blocked:
+                        raise Blocked(effect.seen)
+                    phase.said = effect.seen
+                with self._phase("hold"):
+                    yield self
+                    self._check_fault_lasted(plan)
+            except BaseException as error:
+                first_error = error
+                raise
+            finally:
+                self._undo(plan, first_error)
+
+    @contextmanager
+    def judged(self, judge: Judge) -> Iterator[Experiment]:
+        """Like `running`, but reports a failed recovery to ``judge`` instead of raising it. The caller can then still
+        report a pod that never came back, and the errors that clients saw."""
+        try:
+            with self.running():
+                yield self
+        except NotRecovered as error:
+            judge.unsure(f"experiment {self.order.name}", str(error))
+
+    def hold(self, seconds: float) -> None:
+        """Keeps the fault in place for ``seconds``. Raises `Aborted` if the abort condition is true or has no data."""
+        deadline = clock.Deadline(seconds)
+        while True:
+            self._watch()
+            if deadline.passed:
+                return
+            clock.pause(min(ABORT_POLL_INTERVAL, deadline.left))
+
+    def over(self) -> None:
+        """Records that the block undid all or part of the fault, which skips the final check that it is still in
+        effect."""
+        self._undone_early = True
+
+    def _watch(self) -> None:
+        """Raises `Aborted` after a manual abort, or if the abort condition is true or has no data."""
+        self._check_manual_abort()
+        check = self._abort() if self._abort is not None else None
+        if check is not None and check.holds is not False:
+            reason = "no data" if check.holds is None else "the abort condition is met"
+            raise self._aborted(f"{reason}: {check.seen}")
+
+    def _check_manual_abort(self) -> None:
+        """Raises `Aborted` after a manual abort."""
+        check = self._manual_abort() if self._manual_abort is not None else None
+        if check is not None and check.holds is True:
+            raise self._aborted(check.seen)
+
+    def _aborted(self, why: str) -> Aborted:
+        when = "before its injection"
+        if any(phase.name == "inject" for phase in self.report.phases):
+            when = f"{clock.now() - self.report.injected[0]:.1f} s after its injection began"
+        return Aborted(f"{self.order.name} was aborted {when}: {why}")
+
+    def _observe_effect(self, plan: Plan) -> Observation:
+        self._watch()
+        return self.engine.observe(plan)
+
+    # --- the steps ---------------------------------------------------------------------------------------------------
+
+    def _max_duration(self) -> float:
+        spec = self.order.spec
+        return SETTLE + spec.prove_within + spec.hold + spec.recover_within + _LOCK_MARGIN
+
+    def _lock(self) -> AbstractContextManager[object]:
+        if self._within is not None:
+            return nullcontext()
+        return ClusterLock(self.cluster, self.order.name, self._max_duration(), folder=self._folder)
+
+    def _foreign(self, targets: tuple[Target, ...]) -> list[str]:
+        if self.cluster.state.made:
+            return []
+        foreign = [t for t in targets if not (t.namespace and self.cluster.guard.owns(t.namespace))]
+        return [f"{target} was not created by k8sha" for target in foreign]
+
+    def _is_steady(self, since: float | None = None) -> Observation:
+        """The queries of the spec accept only samples from after ``since``."""
+        first = self.engine.steady(self.order)
+        additional = [] if self._steady is None else [self._steady()]
+        additional += [Observation(*query.observe(since)) for query in self.order.spec.steady_state]
+        return Observation.all_of([first, *additional]) if additional else first
+
+    def _can_inject(self) -> Observation:
+        """Whether the state is steady and the abort condition is false. A degraded service gets no additional fault."""
+        self._check_manual_abort()
+        first = self._is_steady()
+        if self._abort is None:
+            return first
+        check = self._abort()
+        return Observation.all_of([first, Observation(None if check.holds is None else not check.holds, check.seen)])
+
+    def _wait_for(self, check: Callable[[], Observation], seconds: float, condition: str) -> Observation:
+        try:
+            return eventually(
+                check,
+                what=f"{condition} ({self.order.title})",
+                timeout=seconds,
+                accept=_is_final,
+                describe=lambda observation: observation.seen,
+            )
+        except WaitTimeout as error:
+            raise Inconclusive(
+                f"{self.order.name}: {condition} was not measured within {seconds:g} s: {error.last}"
+            ) from error
+
+    def _check_fault_lasted(self, plan: Plan) -> None:
+        """Checks that the fault did not end early, which would invalidate the measurement. Also evaluates the abort
+        condition, because the block may not have called `hold`."""
+        if self._undone_early:
+            return
+        self._watch()
+        if not self.engine.lasts(plan):
+            return
+        try:
+            observation = eventually(
+                lambda: self.engine.observe(plan),
+                what="the fault is measured",
+                timeout=RECHECK_TIMEOUT,
+                accept=lambda observation: observation.holds is not None,
+                describe=lambda observation: observation.seen,
+            )
+        except WaitTimeout as error:
+            raise Inconclusive(
+                f"{self.order.name}: cannot confirm that the fault was still in effect: {error.last}"
+            ) from error
+        if observation.holds is False:
+            raise Inconclusive(f"{self.order.name}: the fault ended before it was undone: {observation.seen}")
+
+    def _undo(self, plan: Plan, first_error: BaseException | None) -> None:
+        failures: list[str] = []
+        steps: dict[str, Callable[[], str | None]] = {
+            "recover": lambda: self.engine.recover(plan),
+            "steady after": self._wait_until_steady,
+        }
+        for name, step in steps.items():
+            try:
+                with self._phase(name) as phase:
+                    phase.said = step() or "done"
+            except K8shaError as error:
+                failures.append(f"{name}: {error}")
+        if not failures:
+            return
+        message = f"{self.order.name} was not recovered on cluster {self.cluster.name}: {'; '.join(failures)}"
+        if first_error is not None:
+            first_error.add_note(message)  # the first error decides the verdict; the note keeps the second
+            return
+        raise NotRecovered(message, remedy="`k8sha recover` undoes the faults in the journal")
+
+    def _wait_until_steady(self) -> str:
+        undone, timeout = clock.now(), self.order.spec.recover_within
+        return self._wait_for(lambda: self._is_steady(undone), timeout, "the steady state after the fault").seen
+
+    @contextmanager
+    def _phase(self, name: str) -> Iterator[Phase]:
+        phase = Phase(name, clock.now() - self.report.origin)
+        self.report.phases.append(phase)
+        self._notify(phase)
+        try:
+            yield phase
+            phase.ok = True
+        except BaseException as error:
+            phase.ok, phase.said = False, str(error).partition("\n")[0] or type(error).__name__
+            raise
+        finally:
+            phase.ended = clock.now() - self.report.origin
+            self._notify(phase)
+
+    def _notify(self, phase: Phase) -> None:
+        if self._on_phase is not None:
+            with suppress(OSError):  # a closed terminal must not prevent the recovery
+                self._on_phase(phase)
+
+
+def _is_final(observation: Observation) -> bool:
+    return observation.holds is True or observation.blocked

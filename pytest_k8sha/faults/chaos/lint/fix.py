@@ -1,0 +1,90 @@
+"""``--fix``: applies the remedies that need no decision. It preserves comments and layout, and is idempotent."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.faults.chaos.lint.linter import Linter
+from pytest_k8sha.rules.lint.engine import source
+from pytest_k8sha.rules.lint.engine.result import split
+from pytest_k8sha.rules.lint.engine.text_edits import apart, fixed
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
+
+PASSES = 20
+"""The maximum number of passes. Several are needed, because an experiment is edited before it is moved into a
+Schedule."""
+
+
+@dataclass(slots=True)
+class Fixed:
+    """The edited text, and the findings that were fixed."""
+
+    text: str
+    applied: list[LintFinding] = field(default_factory=list)
+
+
+def fix(text: str, path: str = "", bundle: Bundle | None = None) -> Fixed:
+    """Applies every remedy that needs no decision. Fixing the result again changes nothing.
+
+    An edit is skipped unless the text remains YAML with the same number of documents, unedited documents keep their
+    meaning, and the number of errors does not grow.
+    """
+    result = Fixed(text)
+    refused: set[tuple[str, str]] = set()
+    for _ in range(PASSES):
+        findings = _findings(result.text, path, bundle)
+        fixable = [f for f in findings if f.edits and (f.rule.id, f.field) not in refused]
+        if not fixable:
+            break
+        together = apart(fixable)
+        # If one of the edits is unsafe, try the first one alone, and skip it from now on if it fails.
+        for chosen in (together, together[:1]):
+            is_safe = partial(_is_safe, result.text, chosen=chosen, path=path, bundle=bundle)
+            if (new := fixed(result.text, chosen, split(result.text)[1], is_safe)) is not None:
+                result.text = new
+                result.applied += chosen
+                break
+        else:
+            refused.add((together[0].rule.id, together[0].field))
+    return result
+
+
+def fix_file(path: Path, bundle: Bundle | None = None) -> list[LintFinding]:
+    """Fixes a file in place and returns the fixed findings. Skips an unreadable file. Raises `EnvironmentFailure` if
+    the file cannot be written."""
+    try:
+        text = source.read(path) if path.is_file() else ""  # a pipe can be read only once
+    except FileProblems:
+        return []
+    result = fix(text, str(path), bundle)
+    if result.text != text:
+        source.write(path, result.text)
+    return result.applied
+
+
+def _findings(text: str, path: str, bundle: Bundle | None) -> list[LintFinding]:
+    return Linter(bundle).text(text, path)
+
+
+def _is_safe(old: str, new: str, chosen: list[LintFinding], path: str, bundle: Bundle | None) -> bool:
+    before, _ = tree.parse(old)
+    after, mistakes = tree.parse(new)
+    if any(m.fatal for m in mistakes) or len(before) != len(after):
+        return False
+    touched = [(e.start[0], e.end[0]) for f in chosen for e in f.edits]
+    for left, right in zip(before, after, strict=True):
+        first, last = left.root.line, left.root.last_line
+        edited = any(start <= last and first <= end for start, end in touched)
+        if not edited and left.root.plain() != right.root.plain():
+            return False
+    errors = sum(f.severity == "error" for f in _findings(old, path, bundle))
+    return sum(f.severity == "error" for f in _findings(new, path, bundle)) <= errors

@@ -1,0 +1,126 @@
+"""Rules for ``kind: K8shaExperiment``, and for the annotations that give an engine manifest the same settings."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.faults.chaos.terms import ACCEPT, GROUP, PREFIX, unknown_annotations
+from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
+from pytest_k8sha.rules.lint.engine.finding import Rule
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
+
+NOTHING = Rule(
+    "CHL-005",
+    "note",
+    "A file without an experiment",
+    "Nothing in the file was checked, so the absence of findings proves nothing.",
+    "leave the file out",
+)
+SAME = Rule(
+    "CHL-020",
+    "error",
+    "Two objects with the same kind, namespace and name",
+    "The second object updates the first. The spec of an experiment is immutable, so the update is rejected.",
+    "give each object its own name",
+)
+WRONG = Rule(
+    "CHL-030",
+    "error",
+    "An invalid K8shaExperiment",
+    "`k8sha chaos run` and the fixture `chaos` reject the file before they contact a cluster.",
+    "see docs/experiments.md and `k8sha schema experiment`",
+)
+
+TERM = Rule(
+    "CHL-703",
+    "error",
+    "An invalid k8sha.dev annotation",
+    "The k8sha.dev/… annotations control how an experiment runs, such as its blast radius and hold time. A misspelled "
+    "limit would not be enforced.",
+    "see docs/chaos.md for the supported annotations",
+)
+
+
+def is_own(root: Node) -> bool:
+    """Whether an object is in the API group of K8shaExperiment."""
+    return (root.text("apiVersion") or "").partition("/")[0] == GROUP
+
+
+def check(report: Report, root: Node) -> Node | None:
+    """Validates a K8shaExperiment. Returns the engine manifest in it, if it has one."""
+    # Imported late: pydantic is slow to load, and most files do not need it.
+    from pytest_k8sha.core.yaml_io.models import validate
+    from pytest_k8sha.faults.chaos.manifests import checked
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+
+    try:
+        _, errors = validate(lambda: checked(ExperimentSpec.model_validate(root.plain())), describe=validation_message)
+    except UsageError as error:
+        report.add(WRONG, root.get("spec", "manifest") or root, str(error), key=True)
+    else:
+        for field, message in errors:
+            report.add(WRONG, _node(root, field), message, key=True)
+    return root.get("spec", "manifest", "object")
+
+
+def terms(report: Report, root: Node) -> None:
+    """Validates the ``k8sha.dev/`` annotations of an engine manifest."""
+    annotations = root.get("metadata", "annotations")
+    names = annotations.entries if annotations is not None else {}
+    if annotations is None or not any(name.startswith(PREFIX) for name in names):
+        return
+    unknown = unknown_annotations(names)
+    for name, reason in unknown.items():
+        report.add(TERM, names[name], reason, key=True)
+    if unknown:
+        return
+    from pytest_k8sha.core.yaml_io.models import validate  # imported late, as above
+    from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
+
+    try:
+        _, errors = validate(lambda: spec_from_manifest(root.plain()), describe=validation_message)
+    except UsageError as error:
+        report.add(TERM, annotations, str(error), key=True)
+    else:
+        for field, message in errors:
+            node = next((names[PREFIX + str(n)] for n in field if PREFIX + str(n) in names), annotations)
+            report.add(TERM, node, message, key=True)
+
+
+def accepts(root: Node) -> Collection[str]:
+    """Returns the preflight risks that an experiment accepts, in its spec or in a manifest's annotation."""
+    if is_own(root):
+        node = root.get("spec", "accept")
+        return node.texts if node is not None else ()
+    annotations = root.get("metadata", "annotations")
+    return re.findall(r"[a-z]+", (annotations.text(ACCEPT) if annotations is not None else None) or "")
+
+
+def drop_accepted(report: Report, begun: int, accepted: Collection[str]) -> None:
+    """Removes the findings about accepted risks, starting at the index ``begun``."""
+    dropped = {rule for linter in CHAOS_LINTERS for risk, rule in linter.risk_rules.items() if risk in accepted}
+    report.findings[begun:] = [finding for finding in report.findings[begun:] if finding.rule not in dropped]
+
+
+def validation_message(mistake: Any) -> str:
+    """Returns the message for a pydantic error."""
+    if mistake["type"] == "extra_forbidden":
+        return "unknown field"
+    return str(mistake["msg"]).removeprefix("Value error, ")
+
+
+def _node(root: Node, path: tuple[int | str, ...]) -> Node:
+    """Returns the node of a field, or its nearest parent if the field is missing."""
+    node = root
+    for step in path:
+        if (child := node.child(step)) is None:
+            break
+        node = child
+    return node

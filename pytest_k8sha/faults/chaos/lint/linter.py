@@ -1,0 +1,174 @@
+"""Lints experiment files without a cluster."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.faults.chaos import terms
+from pytest_k8sha.faults.chaos.lint import k8sha_experiment
+from pytest_k8sha.faults.chaos.lint.catalogue import rules
+from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
+from pytest_k8sha.rules.lint.engine import source, structure
+from pytest_k8sha.rules.lint.engine.documents import TWICE, UNREADABLE, objects, version_and_kind
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report
+from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.rules.lint.chaos_linters import Identity, ManifestLinter
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.engine.shapes import Bundle
+
+
+@dataclass(slots=True)
+class Result(LintResult):
+    """The findings in a set of experiment files. ``objects`` counts K8shaExperiments and engine manifests."""
+
+    tool: ClassVar[str] = "k8sha chaos lint"
+    subject: ClassVar[str] = "experiment"
+
+    @property
+    def exit_code(self) -> int:
+        """2 if a file could not be read, 1 if there are errors, 5 if there is no experiment, otherwise 0."""
+        return super(Result, self).exit_code or (0 if self.objects else 5)
+
+    def catalogue(self) -> list[Rule]:
+        """Returns every rule of the linter."""
+        return rules()
+
+
+class Linter:
+    """Lints texts and files in sequence, and remembers object names to detect duplicates."""
+
+    def __init__(self, bundle: Bundle | None = None, *, strict: bool = False, accept: Collection[str] = ()) -> None:
+        """``bundle`` replaces the engine's bundled schemas. ``strict`` turns warnings into errors. ``accept`` lists
+        preflight risks (`faults.chaos.spec.RULES`) to accept in addition to those that the files accept."""
+        self.bundle = bundle
+        self.strict = strict
+        self._accept = accept
+        self.result = Result()
+        self._seen: dict[tuple[str, str, str], str] = {}
+        self._unique_names: dict[tuple[str, str], tuple[str, str]] = {}
+
+    def file(self, path: Path) -> None:
+        """Lints a file."""
+        try:
+            text = source.read(path)
+        except FileProblems as error:
+            self._unreadable(error.problems[0])
+        else:
+            self.text(text, str(path))
+
+    def text(self, text: str, path: str) -> list[LintFinding]:
+        """Lints a text and returns its findings, which are also added to the result."""
+        lines, newline = split(text)
+        report = Report(path, lines, newline)
+        documents, syntax_errors = tree.parse(text)
+        for problem in syntax_errors:
+            rule = UNREADABLE if problem.fatal else TWICE
+            report.findings.append(rule.finding(path, problem.line, problem.column, problem.field, problem.message))
+        count = 0
+        for document in documents:
+            for root in objects(document.root):
+                if k8sha_experiment.is_own(root):
+                    count += 1
+                    embedded = k8sha_experiment.check(report, root)
+                    if embedded is not None:
+                        self._object(report, embedded, document, k8sha_experiment.accepts(root))
+                    continue
+                match = self._object(report, root, document, k8sha_experiment.accepts(root))
+                if match is not None:
+                    count += 1
+                    k8sha_experiment.terms(report, root)
+                    self._collisions(report, root, *match)
+        if not count and not report.findings:
+            groups = [*(linter.group for linter in CHAOS_LINTERS), terms.GROUP]
+            report.add(k8sha_experiment.NOTHING, None, f"the file contains no object of {' or '.join(groups)}")
+        kept, allowed = apart_by_comments(self._ordered(report.findings), lines)
+        self.result.allowed += allowed
+        self.result.findings += kept
+        self.result.files += 1
+        self.result.objects += count
+        return kept
+
+    def manifest(self, manifest: Mapping[str, Any], path: str = "manifest") -> list[LintFinding]:
+        """Lints an object that has no file. Positions are meaningless then; use ``field``."""
+        return self.text(json.dumps(manifest, default=str), path)
+
+    def _object(
+        self, report: Report, root: tree.Node, document: tree.Document, accepted: Collection[str]
+    ) -> tuple[ManifestLinter, Identity] | None:
+        first = len(report.findings)
+        match = self._check(report, root, document) if version_and_kind(report, root) else None
+        k8sha_experiment.drop_accepted(report, first, {*self._accept, *accepted})
+        if document.shared or "sops" in root.entries:  # an edit would change the aliases too, or break SOPS' checksum
+            report.findings[first:] = [replace(finding, edits=()) for finding in report.findings[first:]]
+        return match
+
+    def _check(
+        self, report: Report, root: tree.Node, document: tree.Document
+    ) -> tuple[ManifestLinter, Identity] | None:
+        for linter in CHAOS_LINTERS:
+            bundle = self.bundle if self.bundle and self.bundle.group in {"", linter.group} else None
+            if identity := linter.check(report, root, bundle, document.shared):
+                return linter, identity
+        return None
+
+    def _unreadable(self, problem: FileProblem) -> None:
+        self.result.files += 1
+        finding = UNREADABLE.finding(problem.path, problem.line, int(problem.line > 0), "", problem.message)
+        self.result.findings.append(finding)
+
+    def _collisions(self, report: Report, root: tree.Node, linter: ManifestLinter, identity: Identity) -> None:
+        kind, namespace, name = identity
+        node = root.get("metadata", "name")
+        if not name or node is None:
+            return
+        location = f"{report.path}:{node.place[0]}"
+        if identity in self._seen:
+            # Separate files may be alternatives, but the documents of one file are applied together.
+            in_other_file = not self._seen[identity].startswith(f"{report.path}:")
+            message = f"{kind} {namespace or 'default'}/{name} is also in {self._seen[identity]}"
+            report.add(k8sha_experiment.SAME, node, message, severity="warning" if in_other_file else None)
+        self._seen.setdefault(identity, location)
+        if rule := linter.unique_name_rules.get(kind):
+            other = self._unique_names.setdefault((kind, name), (namespace, location))
+            if other[0] != namespace:
+                report.add(rule, node, f"{name!r} is also defined for another namespace in {other[1]}")
+
+    def _ordered(self, findings: list[LintFinding]) -> list[LintFinding]:
+        """Sorts findings by position. Drops a CRD pattern finding if a more specific rule reported the same value."""
+        reported = {(f.line, f.column) for f in findings if f.rule is not structure.PATTERN}
+        kept = [f for f in findings if f.rule is not structure.PATTERN or (f.line, f.column) not in reported]
+        if self.strict:
+            kept = [replace(f, severity="error") if f.severity == "warning" else f for f in kept]
+        unique = {(f.line, f.column, f.rule.id, f.message): f for f in kept}
+        return sorted(unique.values(), key=lambda f: (f.line, f.column, f.rule.id))
+
+
+def lint(paths: Iterable[Path], bundle: Bundle | None = None, *, strict: bool = False) -> Result:
+    """Lints files and folders (their ``*.yaml``, ``*.yml`` and ``*.json``)."""
+    linter = Linter(bundle, strict=strict)
+    for path in files(paths):
+        linter.file(path)
+    return linter.result
+
+
+def files(paths: Iterable[Path]) -> list[Path]:
+    """Expands folders to the manifests below them. Other paths are kept, even if they do not exist."""
+    manifests: list[Path] = []
+    for path in paths:
+        if path.is_dir():
+            listing = source.listing(path)
+            nested_paths = [*listing.files, *(Path(problem.path) for problem in listing.problems)]
+            manifests += nested_paths or [path / "*.yaml"]
+        else:
+            manifests.append(path)
+    return list(dict.fromkeys(manifests))

@@ -1,0 +1,180 @@
+"""Allows one experiment at a time on a cluster, because the effects of concurrent faults cannot be separated.
+
+A Lease excludes other machines, and a file lock excludes other processes on this one. The Lease is labelled with the
+run and journalled, so `k8sha recover` removes it if the process was killed. Otherwise it expires. The process keeps
+renewing it, because a test may hold a fault for any length of time.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import ExitStack, suppress
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Self
+
+from filelock import FileLock, Timeout
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError
+from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.control_plane import age, server_time
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+    from types import TracebackType
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+_RELEASE_TIMEOUT = 60.0
+_RENEW_TIMEOUT = 5.0
+"""Timeout of a renewal request, in seconds."""
+
+NAMESPACE, NAME = "kube-system", "k8sha-experiment"
+
+
+class Locked(EnvironmentFailure):
+    """Another experiment is running on this cluster."""
+
+
+class ClusterLock:
+    """A context manager that locks a cluster for one experiment. If the process dies, the lock expires after
+    ``seconds``. An expired lock is taken over.
+
+    Raises `Locked` if another experiment holds the lock, `ApiError` or `TransportError`.
+    """
+
+    def __init__(self, cluster: Cluster, experiment: str, seconds: float, *, folder: Path | None = None) -> None:
+        self._cluster, self._experiment, self._seconds = cluster, experiment, max(1, round(seconds))
+        self._folder = folder or Settings.from_environment().state / "experiments"
+        self._uid, self._acquired_at, self._since = "", 0.0, clock.Deadline(0)
+        self._released = threading.Event()
+        self._stack = ExitStack()
+
+    def __enter__(self) -> Self:
+        with ExitStack() as stack:
+            self._lock_file(stack)
+            self._acquire_lease()
+            stack.callback(self._release)
+            renewer = threading.Thread(target=self._renew, name="k8sha-lock", daemon=True)
+            renewer.start()
+            stack.callback(renewer.join, _RENEW_TIMEOUT)
+            stack.callback(self._released.set)
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._stack.close()
+
+    def _lock_file(self, stack: ExitStack) -> None:
+        cluster = self._cluster.client.get(f"/api/v1/namespaces/{NAMESPACE}")["metadata"]["uid"]
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        lock = FileLock(self._folder / f"{cluster}.lock")
+        try:
+            lock.acquire(timeout=0)
+        except Timeout:
+            raise Locked(
+                f"another process on this machine is running an experiment on cluster {self._cluster.name}",
+                remedy="wait for it to finish",
+            ) from None
+        stack.callback(lock.release)
+
+    def _acquire_lease(self) -> None:
+        leases = self._cluster.resource("coordination.k8s.io/v1", "Lease")
+        now = server_time(self._cluster)
+        try:
+            lease = leases.create(self._lease(now), NAMESPACE)
+        except ApiError as error:
+            if error.status != 409:
+                raise
+            existing = leases.find(NAME, NAMESPACE)
+            if existing is not None:
+                if not has_expired(existing, now):
+                    raise Locked(self._describe_holder(existing, now), remedy=_remedy(existing)) from error
+                with suppress(ApiError):  # another run just deleted it; the next create decides who wins
+                    leases.delete(NAME, NAMESPACE, uid=existing["metadata"]["uid"])
+            try:
+                lease = leases.create(self._lease(now), NAMESPACE)
+            except ApiError as second:
+                if second.status != 409:
+                    raise
+                raise Locked(f"another experiment on cluster {self._cluster.name} acquired the lock first") from second
+        self._uid = lease["metadata"]["uid"]
+        self._acquired_at, self._since = now, clock.Deadline(0)
+
+    def _renew(self) -> None:
+        """Renews the Lease until it is released or replaced. Errors are retried, because the fault may affect the API
+        server."""
+        path = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/{NAME}"
+        while not self._released.wait(self._seconds / 3):
+            body = {
+                "metadata": {"uid": self._uid},
+                "spec": {"renewTime": _stamp(self._acquired_at + self._since.spent)},
+            }
+            try:
+                self._cluster.client.request("PATCH", path, body=body, timeout=_RENEW_TIMEOUT)
+            except K8shaError as error:
+                if isinstance(error, ApiError) and error.status in {
+                    404,
+                    409,
+                    422,
+                }:  # 422: the Lease was replaced (UIDs are immutable)
+                    return
+
+    def _lease(self, now: float) -> dict[str, Any]:
+        stamp = _stamp(now)
+        process = ProcessId.own()
+        return {
+            "metadata": {"name": NAME, "annotations": {"k8sha.dev/experiment": self._experiment}},
+            "spec": {
+                "holderIdentity": f"{self._cluster.run.id}/{self._cluster.run.owner}/{process.pid}",
+                "leaseDurationSeconds": self._seconds,
+                "acquireTime": stamp,
+                "renewTime": stamp,
+            },
+        }
+
+    def _describe_holder(self, lease: Mapping[str, Any], now: float) -> str:
+        spec, meta = lease.get("spec") or {}, lease["metadata"]
+        experiment = (meta.get("annotations") or {}).get("k8sha.dev/experiment", "an experiment")
+        remaining = int(spec.get("leaseDurationSeconds") or 0) - (age(lease, now) or 0.0)
+        return (
+            f"{experiment} is running on cluster {self._cluster.name}, started by "
+            f"{spec.get('holderIdentity') or 'another run'}; "
+            f"its lock {NAMESPACE}/{NAME} expires in {remaining:.0f} s"
+        )
+
+    def _release(self) -> None:
+        """Deletes the Lease if this experiment still holds it. Retries, because the API server may still be
+        recovering."""
+
+        def removed() -> bool:
+            try:
+                self._cluster.resource("coordination.k8s.io/v1", "Lease").delete(NAME, NAMESPACE, uid=self._uid)
+            except ApiError as error:
+                if error.status not in {404, 409}:  # already deleted, or replaced by another run
+                    raise
+            return True
+
+        eventually(removed, what=f"the lock {NAMESPACE}/{NAME} is removed", timeout=_RELEASE_TIMEOUT)
+
+
+def has_expired(lease: Mapping[str, Any], now: float) -> bool:
+    """Whether a lock has expired at ``now``, in seconds since the epoch on the server's clock."""
+    seconds = age(lease, now)
+    return seconds is None or seconds > int((lease.get("spec") or {}).get("leaseDurationSeconds") or 0)
+
+
+def _stamp(now: float) -> str:
+    return datetime.fromtimestamp(now, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+
+
+def _remedy(lease: Mapping[str, Any]) -> str:
+    run = (lease["metadata"].get("labels") or {}).get(LABEL_RUN, "")
+    holder = f"run {run}" if run else "its run"
+    return f"wait for it to end; if {holder} was killed, `k8sha recover` on its machine removes the lock"

@@ -1,0 +1,194 @@
+"""Runs experiments while a probe measures a service, and compares the result with a control run without faults."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.probes import summary
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.objective import Objective
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.chaos.abort import Abort
+    from pytest_k8sha.faults.chaos.engine import Observation
+    from pytest_k8sha.faults.chaos.engines.registry import Engines
+    from pytest_k8sha.faults.chaos.experiment import Phase, Report
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.outage import Outage
+    from pytest_k8sha.rules.judge import Judge
+
+MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
+"""Bounds for the length of the control run, in seconds. Within them, it lasts as long as the faults are held."""
+
+
+@dataclass
+class Trial:
+    """Runs experiments on one cluster, one after another.
+
+    ``abort`` is evaluated on the probe's samples. ``hand`` is a manual abort, which works at any time. ``tell`` is
+    called with each phase of each experiment. ``engines`` adds engines for more API groups (see
+    `pytest_k8sha.faults.chaos.engines.registry.engine_for`).
+    """
+
+    cluster: Cluster
+    orders: Sequence[ExperimentSpec]
+    abort: Abort | None = None
+    hand: Callable[[], Observation] | None = None
+    tell: Callable[[ExperimentSpec, Phase], None] | None = None
+    folder: Path | None = None
+    engines: Engines = field(default_factory=dict)
+    reports: list[Report] = field(default_factory=list)
+
+    @property
+    def control_seconds(self) -> float:
+        total = sum(experiment.spec.hold for experiment in self.orders)
+        return min(max(total, MIN_CONTROL_SECONDS), MAX_CONTROL_SECONDS)
+
+    def run(self, probe: Probe | None = None, judge: Judge | None = None) -> list[Report]:
+        """Runs each experiment for its hold time. Stops at the first failure, and raises as `Experiment.running`
+        does."""
+        for experiment in self.orders:
+            with self.running(experiment, probe, judge) as live:
+                live.hold(experiment.spec.hold)
+        return self.reports
+
+    def judged(
+        self,
+        probe: Probe | None,
+        judge: Judge,
+        *,
+        compare: bool = False,
+        say: Callable[[str], None] = lambda _: None,
+    ) -> dict[str, dict[str, Any]]:
+        """Calls `run` inside `judging`. Raises as `run` does."""
+        with self.judging(probe, judge, compare=compare, say=say) as metrics:
+            self.run(probe, judge)
+        return metrics
+
+    @contextmanager
+    def judging(
+        self,
+        probe: Probe | None,
+        judge: Judge,
+        *,
+        compare: bool = False,
+        say: Callable[[str], None] = lambda _: None,
+    ) -> Iterator[dict[str, dict[str, Any]]]:
+        """Wraps a block that injects faults. Afterwards, waits for the service to recover and evaluates the probe
+        against its objective.
+
+        With ``compare``, a control run comes first, and the yielded mapping is filled with the metrics of `compared` at
+        the end. ``say`` receives progress messages other than phases. If the block fails, the probe's results are
+        recorded before the error is raised.
+        """
+        baseline, metrics = None, dict[str, dict[str, Any]]()
+        if compare and probe is not None:
+            say(f"control run: the same requests without a fault, for {self.control_seconds:g} s")
+            baseline = control(probe, self.control_seconds, judge)
+        try:
+            yield metrics
+        except Exception:
+            with suppress(K8shaError):  # report the first error
+                self._conclude(probe, judge, say)
+            raise
+        self._conclude(probe, judge, say)
+        if baseline is not None and probe is not None:
+            metrics |= compared(baseline, probe.outage())
+
+    def _conclude(self, probe: Probe | None, judge: Judge, say: Callable[[str], None]) -> None:
+        """Waits for the service to recover and evaluates the probe. If no fault was injected, there is no verdict."""
+        if probe is None:
+            return
+        if not probe.faults:
+            judge.timelines.append(summary.summary(probe, probe.outage(), probe.target.name))
+            return
+        say("waiting for the service to recover")
+        timeout = max(experiment.spec.recover_within for experiment in self.orders)
+        for error in Measurement([probe]).await_recovery(timeout):
+            judge.unsure(f"recovery of {probe.target.name}", str(error))
+        if probe.objective is not None:
+            probe.judge(judge)
+        else:  # no objective, but the timeline is still recorded
+            judge.timelines.append(summary.summary(probe, probe.outage(), probe.target.name))
+
+    @contextmanager
+    def running(
+        self, order: ExperimentSpec, probe: Probe | None = None, judge: Judge | None = None
+    ) -> Iterator[Experiment]:
+        """Runs one experiment for the duration of the block, and marks the phases that it reached on the probe's
+        timeline."""
+        live = Experiment(
+            self.cluster,
+            order,
+            engine_for(self.cluster, order, self.engines),
+            abort=self.abort.of(probe) if self.abort is not None and probe is not None else None,
+            hand=self.hand,
+            tell=partial(self.tell, order) if self.tell else None,
+            folder=self.folder,
+        )
+        try:
+            with live.running():
+                yield live
+        finally:
+            self.reports.append(live.report)
+            if probe is not None:
+                mark(probe, live.report)
+            if judge is not None:
+                judge.table(f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases])
+        if judge is not None:
+            judge.ok(
+                f"experiment {order.name}",
+                f"{live.report.effect}; undone: {live.report.phase('steady after').said}",
+            )
+
+
+def mark(probe: Probe, report: Report) -> None:
+    """Records an experiment on the probe's timeline (see `Report.as_fault`), unless it never reached the injection."""
+    if fault := report.as_fault():
+        Measurement([probe]).mark(fault)
+
+
+def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
+    """Sends the probe's requests for ``seconds`` without a fault. If the service misses its objective even then, it
+    cannot be evaluated under a fault, and ``judge`` gets an inconclusive result."""
+    with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
+        clock.pause(seconds)
+    outage = baseline.outage()
+    subject = f"{probe.target.name} without a fault"
+    # The control run has no fault, so recovery clauses do not apply.
+    clauses = tuple(c for c in probe.objective.clauses if c.figure != "recovery") if probe.objective else ()
+    judgements = outage.judgements(Objective(clauses)) if clauses else []
+    if judge is not None:
+        for judgement in judgements:
+            if judgement.verdict is Verdict.FAILED:
+                judge.unsure(subject, f"it misses its objective even without a fault: {judgement}")
+        if outage.broken or outage.never_up:
+            judge.unsure(subject, outage.broken or "it never answered")
+        judge.timelines.append(summary.summary(baseline, outage, subject, judgements))
+    return outage
+
+
+def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:
+    """Returns ``{metric: {"control": …, "fault": …}}``. Times are in seconds, and rates in percent."""
+    metrics: dict[str, Callable[[Outage], Any]] = {
+        "error_rate %": lambda outage: outage.error_rate / 0.01,
+        "downtime s": lambda outage: outage.total,
+        "longest s": lambda outage: outage.longest,
+        "p50 s": lambda outage: outage.latency(0.5),
+        "p99 s": lambda outage: outage.latency(0.99),
+    }
+    return {name: {"control": str(of(quiet)), "fault": str(of(hurt))} for name, of in metrics.items()}

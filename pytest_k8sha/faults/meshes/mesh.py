@@ -1,0 +1,133 @@
+"""The extension point through which a system tells the trials how to configure its service mesh."""
+
+# ruff: noqa: ARG002 - subclasses use the arguments
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+
+APP, VERSION = "app", "version"
+"""The labels of the trial's pods. The ``app`` of a pod is also the name of its service account."""
+SERVER = "server"
+CALLERS = ("caller", "other-caller")
+"""The service accounts of the pods in the mesh that send requests."""
+PORT = 8080
+
+
+@dataclass(frozen=True)
+class MeshService:
+    """The HTTP Service of a trial, in a namespace of its own. Its pods differ in their `VERSION` label. Their service
+    account has the name of the Service, and their container port is ``port`` too."""
+
+    cluster: Cluster
+    namespace: str
+    name: str = SERVER
+    port: int = PORT
+
+    @property
+    def host(self) -> str:
+        return f"{self.name}.{self.namespace}.svc"
+
+    @property
+    def selector(self) -> dict[str, str]:
+        return {APP: self.name}
+
+    def manifest(self, version: str = "") -> Object:
+        """Returns the Service; with a ``version``, the Service ``NAME-VERSION`` for the pods of that version."""
+        selector = self.selector | ({VERSION: version} if version else {})
+        ports = [{"name": "http", "port": self.port, "targetPort": self.port, "appProtocol": "http"}]
+        name = f"{self.name}-{version}" if version else self.name
+        return self.object("v1", "Service", {"selector": selector, "ports": ports}, name)
+
+    def object(self, api_version: str, kind: str, spec: Mapping[str, object], name: str = "") -> Object:
+        """Returns an object in the trial's namespace, by default with the name of the Service."""
+        metadata = {"name": name or self.name, "namespace": self.namespace}
+        return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": dict(spec)}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Enrollment:
+    """Parts of ``metadata`` (``labels``, ``annotations``). Those of the ``namespace`` and the ``member`` put a pod into
+    the mesh. That of the ``outsider`` keeps a pod in the same namespace out of it."""
+
+    namespace: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    member: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    outsider: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class ClusterFailover:
+    """The objects for each of two clusters, and the ``host`` that callers use if it is not that of the Service."""
+
+    local: Sequence[Object]
+    remote: Sequence[Object]
+    host: str = ""
+
+
+class ServiceMesh:
+    """A service mesh. A subclass overrides what its mesh can do; the trials for the rest are not evaluated.
+
+    Each method that returns objects returns the complete configuration for one phase, and changes nothing. The trial
+    applies them, and deletes those of the previous phase. They may include `MeshService.manifest` with more metadata.
+    Any method may raise `NotEvaluated`.
+    """
+
+    name: str
+    api_group: str
+    """The trials run on the clusters that serve this API group."""
+
+    def enrollment(self, cluster: Cluster) -> Enrollment:
+        return Enrollment()
+
+    def is_member(self, pod: Object) -> bool:
+        """Returns whether a running pod is in the mesh."""
+        return True
+
+    def allow_all(self, service: MeshService) -> list[Object]:
+        """Every caller reaches the Service, with or without mTLS, whatever the defaults of the mesh are."""
+        return []
+
+    def require_mtls(self, service: MeshService) -> list[Object]:
+        """Only callers in the mesh reach the Service."""
+        raise self._unsupported("strict mTLS")
+
+    def allow_only(self, service: MeshService, account: str, method: str, path: str) -> list[Object]:
+        """Only this service account of the trial's namespace reaches the Service, with this method and exact path."""
+        raise self._unsupported("authorization by identity, method and path")
+
+    def require_token(self, service: MeshService, issuer: str, jwks: str) -> list[Object]:
+        """A request needs a bearer token of the issuer. ``jwks`` is the issuer's JSON Web Key Set, with one RSA key."""
+        raise self._unsupported("the validation of tokens")
+
+    def split(self, service: MeshService, weights: Mapping[str, int]) -> list[Object]:
+        """Each version gets its weight, in percent of the requests. A weight may be 0."""
+        raise self._unsupported("traffic weights")
+
+    def fail_over(self, local: MeshService, remote: MeshService) -> ClusterFailover:
+        """Callers use the pods of their own cluster, and those of the remote one when there are none. Raises
+        `NotEvaluated` if the two clusters are not in one mesh."""
+        raise self._unsupported("failover between clusters")
+
+    def control_plane(self, cluster: Cluster) -> list[tuple[Object, str]]:
+        """Returns the pods of the control plane, each with the name of a container to stop."""
+        raise self._unsupported("the loss of the control plane")
+
+    def _unsupported(self, feature: str) -> NotEvaluated:
+        return NotEvaluated(f"k8sha does not test {feature} with {self.name}")
+
+
+SERVICE_MESHES: ExtensionPoint[ServiceMesh] = ExtensionPoint("service_meshes")
+
+
+def installed(cluster: Cluster) -> list[ServiceMesh]:
+    return [mesh for mesh in SERVICE_MESHES if f"api:{mesh.api_group}" in cluster.capabilities.known]

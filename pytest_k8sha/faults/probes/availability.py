@@ -1,0 +1,363 @@
+"""``with availability("http://…", rate=20) as probe:`` runs a probe alongside a test and measures the downtime."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import sys
+import threading
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from itertools import count, pairwise
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+from pytest_k8sha.core import clock, processes, temporary
+from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.objective import FASTEST, Objective
+from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, SampleFile, completed
+from pytest_k8sha.faults.probes.steady_errors import MIN_REQUESTS, WINDOW
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.probes.windows import blind
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from types import TracebackType
+
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.faults.probes.sample import Sample
+    from pytest_k8sha.rules.judge import Judge
+
+SLOWEST = 1.0
+START_DEADLINE = 120.0
+"""Seconds for the probe's process to send its first request. It can start slowly on a busy machine."""
+STOP_DEADLINE = 30.0
+"""Seconds for the probe's process to exit after the stop command, once its last request has timed out."""
+CALM = 5.0
+"""The longest error-free period, in seconds, that is required before a service counts as recovered."""
+SETTLE = 30.0
+"""Seconds to wait for the first success: busy nodes learn late about a new Service or new pods."""
+BASELINE = 12.0
+"""The longest time, in seconds, to measure the baseline before a fault."""
+
+
+def calm(failures: Sequence[float]) -> float:
+    """Returns how many error-free seconds show a recovery, given the times of the ``failures``.
+
+    If only some requests fail, as when one of two pods is gone, there are gaps between the failures. The result is
+    twice the longest gap, clamped to between `STEADY_SECONDS` and `CALM`.
+    """
+    longest = max((later - earlier for earlier, later in pairwise(failures)), default=0.0)
+    return min(max(STEADY_SECONDS, 2 * longest), CALM)
+
+
+@dataclass
+class Mark:
+    """A fault that is being injected: see `Probe.fault`."""
+
+    fault: Fault
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self.fault.end is None:
+            self.fault.end = clock.now()
+        else:
+            self.fault.undone = clock.now()
+
+    def injected(self, began: float | None = None, ended: float | None = None) -> None:
+        """Marks the end of the injection. The end of the block then marks when the fault was undone.
+
+        ``began`` and ``ended`` give more exact times of the injection, on the monotonic clock.
+        """
+        self.fault.start = self.fault.start if began is None else began
+        self.fault.end = clock.now() if ended is None else ended
+
+
+class Probe:
+    """A running probe, returned by `availability`. Use it as a context manager.
+
+    Entering waits for the first success, so that no fault is injected into a target that was already down. It raises
+    `Inconclusive` without a success within ``settle`` seconds, and `StartFailed` if the probe's process does not start.
+    """
+
+    def __init__(
+        self,
+        target: Target,
+        *,
+        rate: float,
+        timeout: float,
+        objective: Objective | None,
+        settle: float,
+        samples: Path | None,
+        journal: Journal | None,
+    ) -> None:
+        self.target = target
+        self.rate = rate
+        self.timeout = timeout
+        self.objective = objective
+        self.faults: list[Fault] = []
+        self.path = samples
+        """The sample file; None if the samples are not kept."""
+        self.digest = ""
+        """SHA-256 of that file, when the probe has ended."""
+        self.began = 0.0
+        """The monotonic time from which samples count."""
+        self.started = ""
+        """The date and time of that moment, ISO 8601."""
+        self._settle = settle
+        self._journal = journal
+        self._stack = ExitStack()
+        self._file: SampleFile | None = None
+        self._program: processes.Program | None = None
+        self._pipe = -1
+        self._halted = False
+        self._has_baseline = False
+        self._broken = ""
+        self._reading = threading.Lock()
+
+    def __enter__(self) -> Self:
+        with self._stack as stack:
+            self._start(stack)
+            if self._settle > 0:
+                self._await_success()
+            self.began = self.began or clock.now()
+            self.started = clock.wall().isoformat(timespec="milliseconds")
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+        self._stack.close()
+
+    def halt(self) -> None:
+        """Stops sending without waiting for requests in flight, so that several probes can stop at once. Idempotent."""
+        if self._program is not None and self._program.code is None and not self._halted:
+            self._halted = True
+            os.write(self._pipe, b"stop")
+
+    @contextmanager
+    def fault(self, name: str) -> Iterator[Mark]:
+        """Marks the block as a fault, on the clock of the samples.
+
+        The injection lasts for the whole block, or until `Mark.injected` is called. In that case the end of the block
+        marks when the fault was undone.
+        """
+        fault = Fault(name, clock.now())
+        self.faults.append(fault)
+        with Mark(fault) as mark:
+            yield mark
+
+    def samples(self) -> list[Sample]:
+        """Returns all samples since the first success. Thread-safe."""
+        if self._file is None:
+            return []
+        with self._reading:
+            if self._program is not None:
+                self._file.more()
+            return [s for s in self._file.samples if (s.sent or s.scheduled) >= self.began]
+
+    def outage(self) -> Outage:
+        """Returns the analysis of the samples; inside the block, of those so far."""
+        ordered = sorted(self.samples(), key=lambda s: s.k)
+        target = self.target
+        return Outage(
+            ordered,
+            tuple(self.faults),
+            self.objective,
+            self._broken,
+            self.began,
+            relayed=target.relayed,
+            unseen=target.unseen,
+            has_baseline=self._has_baseline,
+        )
+
+    def await_baseline(self, timeout: float = BASELINE) -> None:
+        """Measures the service before the first fault, so that existing errors are not blamed on the fault. Waits for
+        30 requests or, after an error, for 100 consecutive successes; at most ``timeout`` seconds."""
+        self._has_baseline = True
+
+        def error_free() -> bool:
+            samples = self.samples()
+            sent = completed(samples, first=min((sample.k for sample in samples), default=0))
+            return len(sent) >= MIN_REQUESTS and all(sample.ok for sample in sent[-WINDOW:])
+
+        with suppress(WaitTimeout):
+            eventually(error_free, what=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
+
+    def await_recovery(self, timeout: float = 60.0) -> None:
+        """Waits until the service has recovered from the last fault: no errors for `STEADY_SECONDS`, or for the time
+        that `calm` returns if errors were intermittent.
+
+        Raises `WaitTimeout` after ``timeout`` seconds.
+        """
+        condition = f"{self.target.name} has answered {STEADY_COUNT} times in a row over {STEADY_SECONDS:g} s or more"
+        since = self.faults[-1].end if self.faults else None
+        errors = self.outage().steady_errors if self._has_baseline else None
+        if errors and errors.explain(self.outage().counted.samples):
+            timeout = min(timeout, CALM + self.timeout)  # these errors will not end
+
+        def steady() -> tuple[list[Sample], float]:
+            samples = self.samples()
+            successes = [s for s in samples if s.outcome is not Outcome.MISSED and s.sent >= (since or 0.0)]
+            # Ordered by send time, as in `Outage.recovery_of`: a frozen server responds late.
+            failures = sorted(s.sent for s in successes if not s.ok)
+            last = max(failures[-1] if failures else -math.inf, blind(samples, STEADY_SECONDS, since or 0.0))
+            after = [s for s in successes if s.ok and s.sent > last]
+            # If some requests succeed and others time out, those in flight may still fail.
+            completed, first = {s.k for s in samples}, min((s.k for s in after), default=0)
+            in_flight = next(k for k in count(first) if k not in completed)
+            return sorted((s for s in after if s.k < in_flight), key=lambda s: s.done), calm(failures)
+
+        def enough(now: tuple[list[Sample], float]) -> bool:
+            successes, seconds = now
+            return len(successes) >= STEADY_COUNT and successes[-1].done - successes[0].sent >= seconds
+
+        eventually(
+            steady,
+            what=condition,
+            timeout=timeout,
+            accept=enough,
+            describe=lambda now: f"{len(now[0])} successes in a row; {self._last()}",
+        )
+
+    def judge(self, judge: Judge, subject: object = "", *, name: str = "") -> None:
+        """Reports the findings and measurements for the probe's objective, and the timeline.
+
+        Raises `UsageError` if the probe has no objective.
+        """
+        from pytest_k8sha.faults.probes.summary import judge as by
+
+        by(self, self.outage(), judge, str(subject or self.target.name), name=name)
+
+    def _start(self, stack: ExitStack) -> None:
+        config = stack.enter_context(self.target.opened(self.rate))
+        folder = stack.enter_context(temporary.folder())
+        path = self.path or folder / "samples.jsonl"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        config_file, log = folder / "order.json", folder / "log"
+        config_file.touch(mode=0o600)  # headers may carry credentials
+        target = {**config, "timeout": self.timeout, "private": str(folder)}
+        config_file.write_text(
+            json.dumps({"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)})
+        )
+        self._file = SampleFile(path, self.target.parse)
+        entry = self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
+        read_end, self._pipe = os.pipe()
+        try:
+            self._program = processes.start(
+                [sys.executable, "-m", "pytest_k8sha.faults.probes.sender", config_file, str(read_end)],
+                log=log,
+                detached=True,  # Ctrl-C goes to the test only; the pipe closes when the parent exits
+                pass_fds=[read_end],
+            )
+        finally:
+            os.close(read_end)
+        stack.callback(self._end, entry, log)
+        if self._journal:
+            self._journal.made(entry, pid=self._program.pid, created=self._program.id.created)
+        self._await_first(log)
+
+    def _await_first(self, log: Path) -> None:
+        def first() -> bool:
+            if self._program is not None and self._program.code is not None:
+                raise StartFailed(
+                    f"the probe of {self.target.name} exited at startup", logs={log: log.read_text()[-2000:]}
+                )
+            assert self._file is not None  # noqa: S101 - set when it was started
+            self._file.more()
+            return bool(self._file.head)
+
+        condition = f"the probe of {self.target.name} sends its first request"
+        eventually(first, what=condition, timeout=START_DEADLINE, interval=0.02)
+
+    def _await_success(self) -> None:
+        def success() -> float:
+            assert self._file is not None  # noqa: S101 - as above
+            self._file.more()
+            return min((s.sent for s in self._file.samples if s.ok), default=0.0)
+
+        try:
+            self.began = eventually(success, timeout=self._settle, interval=0.02, describe=lambda _: self._last())
+        except WaitTimeout as error:
+            raise Inconclusive(
+                f"{self.target.name} was never up: no success within {error.waited:.1f} s; {error.last}",
+                remedy="make sure that the target responds before the fault is injected",
+            ) from error
+
+    def _last(self) -> str:
+        done = [s for s in self._file.samples if s.outcome is not Outcome.MISSED] if self._file else []
+        if not done:
+            return "no request has completed yet"
+        last = done[-1]
+        return f"last seen: {last.outcome}{f' ({last.detail})' if last.detail else ''}"
+
+    def _end(self, entry: int, log: Path) -> None:
+        """Stops the process, waits for requests in flight, and reads the remaining samples."""
+        assert self._program is not None  # noqa: S101 - only called when it was started
+        assert self._file is not None  # noqa: S101 - as above
+        with ExitStack() as stack:
+            stack.callback(os.close, self._pipe)
+            ending = "died"
+            if self._program.code is None:
+                self.halt()
+                if self._program.wait(self.timeout + STOP_DEADLINE) is None:
+                    self._program.end(grace=1.0)
+                    ending = f"did not stop within {STOP_DEADLINE:g} s"
+        self._file.more()
+        if not self._file.end:
+            last = max((s.done for s in self._file.samples), default=0.0)
+            last_line = log.read_text(errors="replace").strip().splitlines()[-1:] if log.exists() else []
+            why = "; ".join([f"exit code {self._program.code}", *last_line])
+            since = max(0.0, last - self.began)
+            self._broken = f"the probe's process {ending} ({why}); nothing is known from {since:.1f} s on"
+        self._program = None
+        if self._file.path.exists():
+            self.digest = self._file.digest()
+        if self._journal and entry:
+            self._journal.gone([entry])
+
+
+def availability(
+    target: str | Target,
+    *,
+    rate: float = 20.0,
+    timeout: float = 1.0,
+    objective: str | None = None,
+    settle: float = SETTLE,
+    samples: Path | str | None = None,
+    journal: Journal | None = None,
+) -> Probe:
+    """Returns an open-loop probe of a service from this machine: request k is sent at t0 + k / ``rate``, regardless of
+    earlier requests, and times out after ``timeout`` seconds.
+
+    ``target`` is ``http(s)://…``, ``tcp://…``, ``dns://…``, or a `Target`. ``objective`` is, for example, ``downtime <=
+    5s, error_rate < 0.1%``. ``settle`` is the timeout for the first success; 0 does not wait. ``samples`` is a file to
+    keep the samples in, one per line; without it they are discarded when the probe ends. ``journal`` records the
+    probe's process.
+
+    Raises `UsageError` for a rate outside 1 to 1,000 per second, an invalid objective, or one that this rate and
+    timeout cannot resolve.
+    """
+    if not SLOWEST <= rate <= FASTEST:
+        raise UsageError("the rate must be 1 to 1,000 requests per second", value=rate)
+    if not 0 < timeout <= 60:
+        raise UsageError("the timeout must be more than 0 and at most 60 seconds", value=timeout)
+    parsed = Objective.parse(objective) if objective is not None else None
+    if parsed:
+        parsed.fit(rate, timeout)
+    path = Path(samples) if samples else None
+    if path and path.exists():
+        raise UsageError("the sample file already exists", value=str(path))
+    return Probe(
+        target if isinstance(target, Target) else Target(target),
+        rate=rate,
+        timeout=timeout,
+        objective=parsed,
+        settle=settle,
+        samples=path,
+        journal=journal,
+    )

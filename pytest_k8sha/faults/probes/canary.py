@@ -1,0 +1,80 @@
+"""The canary: a small Deployment that shows whether the cluster can still schedule and run a pod."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import helper_pods
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.errors import K8shaError
+
+IMAGE = "registry.k8s.io/pause:3.10"
+LABEL = "k8sha-canary"
+PLACED = 60.0
+"""Seconds for its pod to be created, scheduled and ready, even by controllers that have just taken over."""
+_LOST = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+
+
+def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, Any]:
+    """Returns a one-pod Deployment that every Pod Security level admits. The pod prefers the node ``near``, and is
+    evicted from a lost node after ``toleration`` seconds."""
+    prefers = {
+        "weight": 100,
+        "preference": {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [near]}]},
+    }
+    spec: dict[str, Any] = {
+        "automountServiceAccountToken": False,
+        "terminationGracePeriodSeconds": 1,
+        "securityContext": {
+            "runAsNonRoot": True,
+            "runAsUser": 65535,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "tolerations": [
+            {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": toleration} for key in _LOST
+        ],
+        "containers": [
+            {
+                "name": "pause",
+                "image": IMAGE,
+                "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "32Mi"}},
+                "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+            }
+        ],
+    }
+    if near:
+        spec["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [prefers]}}
+    labels = {LABEL: name}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": name},
+        "spec": {
+            "replicas": 1,
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": spec},
+        },
+    }
+
+
+def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
+    """Returns the canary's pods."""
+    return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABEL}={name}")
+
+
+def placed(cluster: Cluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED) -> str:
+    """Creates a canary and returns the node of its ready pod. Raises `WaitTimeout` and `ApiError`."""
+    cluster.resource("apps/v1", "Deployment").create(deployment(name, near=near), namespace)
+
+    what = f"the canary {name} is placed and ready"
+    ready = helper_pods.wait_for_selected(
+        cluster, [namespace], f"{LABEL}={name}", count=1, what=what, timeout=timeout, interval=0.05
+    )
+    return str(ready[0]["spec"]["nodeName"])
+
+
+def trouble(error: K8shaError) -> str:
+    """Returns the first line of an error."""
+    return str(error).splitlines()[0]

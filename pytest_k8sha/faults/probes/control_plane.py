@@ -1,0 +1,388 @@
+"""Probes the control plane from outside: each API server individually, and the Leases of its components.
+
+Read-only. The API servers are those in the EndpointSlices of ``default/kubernetes``. Each is contacted directly with
+the administrator's credentials, because the stable address reaches only one at a time.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import apiservers
+from pytest_k8sha.clusters.providers.local.layout import CLOSED_PORT
+from pytest_k8sha.core import clock as _clock
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.workloads.model import RuleResult
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+SERVER_NAME = "kubernetes.default.svc"
+"""A name in every API server's certificate, because pods use it. The server's own address may be missing there."""
+
+UNREACHABLE = "run where the addresses of default/kubernetes are routed, such as in a pod (`k8sha install`)"
+
+IDENTITY = "apiserver.kubernetes.io/identity"
+PEER = "kubernetes.io/peer-advertise-address"
+"""An annotation on an API server's Lease since 1.36: the address at which other API servers reach it."""
+
+RENEW_INTERVAL = 10.0
+"""Seconds between two renewals of an API server's Lease (``IdentityLeaseRenewIntervalPeriod``)."""
+
+MAX_LEASE_AGE = 3 * RENEW_INTERVAL
+"""Seconds without a renewal after which an API server counts as down: three missed renewals. The Lease itself is valid
+for an hour, which says nothing about the server."""
+
+LISTING_TIMEOUT = 25.0
+"""Seconds for an API server to add itself to the endpoints. It tries once it is ready, then every 10 s
+(``reconcilers``, ``EndpointInterval``). An attempt may conflict with another server's write."""
+
+ESSENTIAL: Mapping[str, frozenset[str]] = {
+    "/readyz": frozenset({"ping", "etcd", "informer-sync", "shutdown"}),
+    "/livez": frozenset({"ping", "etcd"}),
+}
+"""The health checks that each path must include for its result to be meaningful."""
+
+_LINE = re.compile(r"^\[(?P<sign>[+-])\](?P<name>\S+) (?P<said>.*)$", re.MULTILINE)
+_TIMEOUT = 10.0
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """An API server as the cluster advertises it, and the URL at which this machine reaches it."""
+
+    address: str
+    port: int
+    url: str
+
+    def __str__(self) -> str:
+        return f"API server {self.address}:{self.port}"
+
+
+@dataclass(frozen=True)
+class Health:
+    """The response of ``/readyz?verbose`` or ``/livez?verbose``: each check's result, and the excluded checks."""
+
+    ok: bool
+    said: Mapping[str, str] = field(default_factory=dict)
+    failed: tuple[str, ...] = ()
+    excluded: tuple[str, ...] = ()
+    text: str = ""
+
+
+def parse_health(text: str, *, ok: bool) -> Health:
+    """Parses the checks, one per line as in ``[+]etcd ok`` (``healthz.handleRootHealth`` of k8s.io/apiserver)."""
+    results, failed, excluded = {}, [], []
+    for line in _LINE.finditer(text):
+        results[line["name"]] = line["said"]
+        if line["sign"] == "-":
+            failed.append(line["name"])
+        elif line["said"].startswith("excluded"):
+            excluded.append(line["name"])
+    return Health(ok, results, tuple(failed), tuple(excluded), text)
+
+
+def endpoints(cluster: Cluster) -> list[Endpoint]:
+    """Returns the API servers that ``default/kubernetes`` lists, ready or not, without duplicates.
+
+    Waits up to `LISTING_TIMEOUT` seconds for a server that renews its Lease but is not listed: it may just have
+    started.
+    """
+
+    def missing() -> int:
+        now = server_time(cluster)
+        return len([lease for lease in identity_leases(cluster) if is_fresh(lease, now)]) - len(_listed(cluster))
+
+    with suppress(WaitTimeout):
+        eventually(
+            missing, what="API servers are listed", timeout=LISTING_TIMEOUT, interval=0.5, accept=lambda n: n <= 0
+        )
+    return _listed(cluster)
+
+
+def _listed(cluster: Cluster) -> list[Endpoint]:
+    endpoints = []
+    for address, port in apiservers.endpoints(cluster.client).items():
+        host, mapped_port = cluster.provider.dial(cluster.state, address, port)
+        endpoints.append(Endpoint(address, port, f"https://{join_host_port(host, mapped_port)}"))
+    return endpoints
+
+
+def known(cluster: Cluster) -> list[Endpoint]:
+    """Returns `endpoints`, plus the API servers that only the provider knows. An API server that loses its etcd is
+    unlisted after 15 s, so the list alone would look healthy."""
+    servers = endpoints(cluster)
+    listed = {endpoint.url for endpoint in servers}
+    for listener in cluster.provider.listeners(cluster.state):
+        url = f"https://{listener.host}:{listener.port}"
+        if listener.component == "kube-apiserver" and url not in listed:
+            servers.append(Endpoint(listener.host, listener.port, url))
+    return servers
+
+
+def require_real_addresses(servers: Sequence[Endpoint]) -> None:
+    """Raises `NotEvaluated` if every address is the placeholder of a local cluster that is used as a context."""
+    if servers and all(server.url == "https://{}:{}".format(*CLOSED_PORT) for server in servers):
+        raise NotEvaluated(
+            f"this is a local cluster of k8sha: default/kubernetes lists the placeholder {addresses(servers)}, "
+            "which is not an address of this machine",
+            remedy="use it as you created it, with --cluster NAME=local",
+        )
+
+
+def addresses(servers: Sequence[Endpoint]) -> str:
+    """Returns the advertised addresses for a message."""
+    return ", ".join(f"{server.address}:{server.port}" for server in servers) or "no address is listed"
+
+
+def health(cluster: Cluster, endpoint: Endpoint, path: str) -> Health:
+    """Requests ``path`` (``/readyz`` or ``/livez``) from one API server. Raises `TransportError`, or `ApiError` for a
+    response that is not a list of checks, such as a 401."""
+    client = cluster.client.at(endpoint.url, server_name=SERVER_NAME)
+    try:
+        return parse_health(str(client.request("GET", path, query={"verbose": "true"}, timeout=_TIMEOUT)), ok=True)
+    except ApiError as error:
+        if error.status < 500 or "[-]" not in error.message:
+            raise
+        return parse_health(error.message, ok=False)
+
+
+def answers(cluster: Cluster, servers: list[Endpoint]) -> dict[tuple[str, str], Health | RequestError]:
+    """Returns each API server's response or error, by address and path.
+
+    A 401 is retried with renewed credentials. Raises `ApiError` if the login has expired: the stable address then
+    rejects it too, which says nothing about any one server.
+    """
+    requests = {(endpoint.address, path): endpoint for endpoint in servers for path in ESSENTIAL}
+    responses = {(address, path): _answer(cluster, endpoint, path) for (address, path), endpoint in requests.items()}
+    refused = [key for key, answer in responses.items() if isinstance(answer, ApiError) and answer.status == 401]
+    if refused:
+        cluster.client.get("/version")
+        responses |= {key: _answer(cluster, requests[key], key[1]) for key in refused}
+    return responses
+
+
+def _answer(cluster: Cluster, endpoint: Endpoint, path: str) -> Health | RequestError:
+    try:
+        return health(cluster, endpoint, path)
+    except RequestError as error:
+        return error
+
+
+def judge_health(
+    servers: list[Endpoint], responses: Mapping[tuple[str, str], Health | RequestError]
+) -> Iterator[RuleResult]:
+    """Checks that every health check of every API server passes, that none is excluded, and that all run the same.
+
+    A server that is unreachable while another is reachable fails, because in-cluster clients are routed to it too.
+    """
+    rule = "each API server that the cluster advertises answers, and each of its health checks passes"
+    for path, essential in ESSENTIAL.items():
+        expected = {name for e in servers for name in _names(responses[e.address, path])} | essential
+        for endpoint in servers:
+            answer = responses[endpoint.address, path]
+            name = f"{endpoint} {path}"
+            if isinstance(answer, RequestError):
+                yield RuleResult(
+                    name,
+                    ok=False,
+                    seen=str(answer),
+                    rule=rule,
+                    remedy="check the kube-apiserver of that member, or remove the endpoint from default/kubernetes",
+                    code="api-server-unreachable",
+                )
+                continue
+            absent = sorted(expected - set(answer.said))
+            problems = [f"{check} {answer.said[check]}" for check in answer.failed]
+            problems += [f"{check} is excluded" for check in answer.excluded]
+            problems += [f"{check} is missing, but expected or present on other servers" for check in absent]
+            yield RuleResult(
+                name,
+                ok=answer.ok and not problems,
+                seen="; ".join(problems) or f"{len(answer.said)} checks pass",
+                rule=rule,
+                remedy="read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
+                "certificates, a poststarthook to an incomplete start",
+                code="health-check-failed:" + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
+            )
+
+
+def _names(answer: Health | RequestError) -> set[str]:
+    return set(answer.said) if isinstance(answer, Health) else set()
+
+
+MIN_MEMBERS = 3
+"""The minimum number of members that tolerates the loss of one: two of three are an etcd quorum, one of two is not."""
+
+
+def judge_number(servers: list[Endpoint]) -> Iterator[RuleResult]:
+    """Checks that the cluster advertises at least `MIN_MEMBERS` API servers to its pods."""
+    listed = ", ".join(f"{e.address}:{e.port}" for e in servers) or "none"
+    yield RuleResult(
+        "the control plane",
+        ok=len(servers) >= MIN_MEMBERS,
+        seen=f"API servers: {len(servers)} in default/kubernetes: {listed}",
+        rule=f"{MIN_MEMBERS} API servers or more, so that one can fail",
+        remedy=f"add control-plane members until there are {MIN_MEMBERS}, each with its API server and etcd",
+        name="kube-apiserver",
+        code=f"too-few-api-servers:{len(servers)}",
+    )
+
+
+def reachable(responses: Mapping[tuple[str, str], Health | RequestError]) -> bool:
+    """Returns whether any API server responded at its own address. If none did, this machine cannot reach them."""
+    return any(not isinstance(answer, TransportError) for answer in responses.values())
+
+
+# --- Leases ------------------------------------------------------------------------------------------------------
+
+
+def server_time(cluster: Cluster) -> float:
+    """Returns the API server's time in whole epoch seconds: the creation time of a review that it does not store.
+    Leases carry the time of the cluster's machines, and this machine's clock may differ.
+
+    Falls back to this machine's clock if the server returns no time.
+    """
+    body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
+    try:
+        review = cluster.client.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body)
+    except ApiError:
+        return _clock.epoch()
+    timestamp = (review.get("metadata") or {}).get("creationTimestamp")
+    return datetime.fromisoformat(timestamp).timestamp() if timestamp else _clock.epoch()
+
+
+def clock(cluster: Cluster) -> Interval:
+    """Returns the API server's time as an interval, because it reports only whole seconds."""
+    now = server_time(cluster)
+    return Interval(now, now + 1)
+
+
+def age(lease: Mapping[str, Any], now: float) -> float | None:
+    """Returns the seconds since the last renewal, or None. Never negative, though ``now`` is rounded to seconds."""
+    renewed = (lease.get("spec") or {}).get("renewTime")
+    return max(0.0, now - datetime.fromisoformat(renewed).timestamp()) if renewed else None
+
+
+def ahead(lease: Mapping[str, Any], now: float) -> str:
+    """Returns a message if the holder's clock is ahead of the server's by more than one renewal interval, so that the
+    Lease cannot show whether the holder is alive. Otherwise returns an empty string."""
+    renewed = (lease.get("spec") or {}).get("renewTime")
+    seconds = datetime.fromisoformat(renewed).timestamp() - now if renewed else 0.0
+    return (
+        f"renewed {seconds:.0f} s ahead of the API server's time: a clock is wrong" if seconds > RENEW_INTERVAL else ""
+    )
+
+
+def is_fresh(lease: Mapping[str, Any], now: float) -> bool:
+    """Returns whether the API server of a Lease renewed it within `MAX_LEASE_AGE` seconds."""
+    seconds = age(lease, now)
+    return seconds is not None and seconds <= MAX_LEASE_AGE
+
+
+def identity_leases(cluster: Cluster) -> list[dict[str, Any]]:
+    """Returns the identity Leases, which API servers renew as a heartbeat."""
+    return cluster.resource("coordination.k8s.io/v1", "Lease").list("kube-system", labels=f"{IDENTITY}=kube-apiserver")
+
+
+def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now: float) -> Iterator[RuleResult]:
+    """Checks that each API server's Lease is fresh, and that there is one for each endpoint.
+
+    Leases that name their server's address are matched by address; otherwise they are counted.
+    """
+    rule = f"each API server renews its own Lease every {RENEW_INTERVAL:.0f} s"
+    fresh = []
+    for lease in leases:
+        seconds = age(lease, now)
+        name = lease["metadata"]["name"]
+        if seconds is not None and is_fresh(lease, now):
+            fresh.append(lease)
+            skew = ahead(lease, now)
+            renewal = f"{skew or f'renewed {seconds:.0f} s ago'}{_host(lease)}"
+            yield RuleResult(f"Lease {name}", ok=None if skew else True, seen=renewal, open=bool(skew))
+            continue
+        renewal = "never renewed" if seconds is None else f"last renewed {seconds:.0f} s ago"
+        yield RuleResult(
+            f"Lease {name}",
+            ok=False,
+            seen=f"{renewal}{_host(lease)}: its API server is down or cannot write",
+            rule=rule,
+            remedy="start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
+            f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`",
+            code="lease-expired",
+        )
+    peers = {_peer(lease) for lease in fresh}
+    paired = set() if "" in peers else peers
+    for endpoint in servers:
+        if paired and endpoint.address not in paired:
+            yield RuleResult(
+                str(endpoint),
+                ok=False,
+                seen=f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}",
+                rule=rule,
+                remedy="check the kube-apiserver behind this endpoint, or remove it from default/kubernetes",
+                code="endpoint-without-lease",
+            )
+    listed = {endpoint.address for endpoint in servers}
+    for lease in fresh:
+        if paired and _peer(lease) not in listed:
+            yield RuleResult(
+                f"API server {_peer(lease)}",
+                ok=False,
+                seen=f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it",
+                rule="every running API server is an endpoint of default/kubernetes",
+                remedy="check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)",
+                code="lease-without-endpoint",
+            )
+    if not paired and len(fresh) != len(servers):
+        yield RuleResult(
+            "API servers",
+            ok=False,
+            seen=f"{len(servers)} endpoints in default/kubernetes, {len(fresh)} fresh Leases",
+            rule="there are as many fresh Leases as API servers",
+            remedy="find the API server without a Lease (feature gate APIServerIdentity off, or one host name for two)",
+            name="kube-apiserver",
+            code="lease-count-mismatch",
+        )
+
+
+def _host(lease: Mapping[str, Any]) -> str:
+    host = (lease["metadata"].get("labels") or {}).get("kubernetes.io/hostname")
+    return f" by {host}" if host else ""
+
+
+def _peer(lease: Mapping[str, Any]) -> str:
+    address = (lease["metadata"].get("annotations") or {}).get(PEER, "")
+    return str(address).rpartition(":")[0].strip("[]")
+
+
+# --- leaders -----------------------------------------------------------------------------------------------------
+
+LEADERS = ("kube-scheduler", "kube-controller-manager")
+LEASE_SECONDS = 15
+"""Upstream's lease duration. With a renew deadline of 10 s and a retry period of 2 s a lost leader is replaced within
+about 17 s (https://kubernetes.io/docs/reference/command-line-tools-reference/kube-scheduler/)."""
+
+
+OPENSHIFT = "openshift-kube-scheduler"
+"""The namespace in which the scheduler of OpenShift has its Lease, of 137 s
+(openshift/cluster-kube-scheduler-operator, ``bindata/assets/config/defaultconfig.yaml``)."""
+
+
+def leader_leases(cluster: Cluster) -> dict[str, dict[str, Any] | None]:
+    """Returns the Lease of each leader, None where there is none."""
+    leases = cluster.resource("coordination.k8s.io/v1", "Lease")
+    by_leader = {name: leases.find(name, "kube-system") for name in LEADERS}
+    if by_leader["kube-scheduler"] is None:
+        by_leader["kube-scheduler"] = leases.find("kube-scheduler", OPENSHIFT)
+    return by_leader

@@ -1,0 +1,205 @@
+"""Data loss: compares the ledger with the records that a store holds after a recovery."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from hashlib import sha256
+from math import inf
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.thresholds import within
+from pytest_k8sha.faults.probes.writes import Attempt, Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.rules.judge import Judge
+
+CONFIDENCE = "95 %"
+
+
+@dataclass(frozen=True)
+class Reading:
+    """An earlier read of the store, started at ``began`` seconds on the monotonic clock."""
+
+    began: float
+    records: tuple[Record, ...]
+
+
+@dataclass
+class Loss:
+    """The sequence numbers of the writes, by final state. All but ``ok`` and ``recovered`` are reasons to fail.
+
+    ``lost``: acknowledged but missing. ``recovered``: stored, with an outcome unknown to the writer. ``unexpected``:
+    stored but never attempted. ``contradicted``: stored although the store refused it. ``duplicate``: stored more than
+    once. ``corrupt``: stored with other content; ``strangers`` counts records without a number. ``stale``: acknowledged
+    before an earlier read began, missing from it, and stored now. ``holes``: lost although a later write from before
+    the fault survived, which no point-in-time rollback explains.
+    """
+
+    acknowledged: int
+    ok: list[int] = field(default_factory=list)
+    lost: list[int] = field(default_factory=list)
+    recovered: list[int] = field(default_factory=list)
+    unexpected: list[int] = field(default_factory=list)
+    contradicted: list[int] = field(default_factory=list)
+    duplicate: list[int] = field(default_factory=list)
+    corrupt: list[int] = field(default_factory=list)
+    strangers: int = 0
+    stale: list[int] = field(default_factory=list)
+    holes: list[int] = field(default_factory=list)
+    attempts: dict[int, Attempt] = field(default_factory=dict, repr=False)
+
+    @property
+    def clean(self) -> bool:
+        """Whether the store holds every acknowledged write once and unaltered, and nothing else."""
+        return not (self.lost or self.altered)
+
+    @property
+    def altered(self) -> bool:
+        """Whether the store has anomalies that a loss of recent writes does not explain."""
+        alterations = self.unexpected, self.contradicted, self.duplicate, self.corrupt, self.stale, self.holes
+        return any(alterations) or self.strangers > 0
+
+    @property
+    def bound(self) -> float | None:
+        """The 95 % upper bound of the loss rate if none of n writes was lost: 3/n, the rule of three (Hanley and
+        Lippman-Hand, JAMA 1983). None if writes were lost: then the observed rate applies."""
+        return None if self.lost or self.corrupt else min(1.0, 3 / self.acknowledged)
+
+    def rpo(self, inject: Interval) -> Interval:
+        """Returns how many seconds before the fault the recovered data end.
+
+        ``inject`` spans the injection, on the monotonic clock. A write takes effect between being sent and being
+        acknowledged, so the data end between the sending of the last write of the intact prefix and the acknowledgement
+        of the first lost write. The interval therefore contains both the store's own recovery point and the usual
+        metric: the time of the fault minus the last surviving acknowledgement. Lost writes that were acknowledged after
+        the fault extend the window. ``hi`` is infinite if no write survived, since nothing then bounds the loss.
+        """
+        acknowledged = sorted(
+            (a for a in self.attempts.values() if a.outcome is Outcome.OK and a.settled is not None),
+            key=lambda a: (a.settled or 0.0, a.seq),
+        )
+        missing = {*self.lost, *self.corrupt}
+        last: float | None = None
+        first: float | None = None
+        latest = -inf
+        for attempt in acknowledged:
+            assert attempt.settled is not None  # noqa: S101 - those without were left out
+            if attempt.seq in missing:
+                first = attempt.settled if first is None else first
+                latest = max(latest, attempt.settled)
+            elif first is None:
+                last = attempt.invoked if last is None else max(last, attempt.invoked)
+        start, end = max(inject.lo, latest), max(inject.hi, latest)
+        lo = 0.0 if first is None else max(0.0, start - first)
+        hi = inf if last is None else max(0.0, end - last)
+        return Interval(min(lo, hi), hi)
+
+    def __str__(self) -> str:
+        names = "lost", "recovered", "unexpected", "contradicted", "duplicate", "corrupt", "stale", "holes"
+        parts = [f"{len(getattr(self, name))} {name}" for name in names if getattr(self, name)]
+        if self.strangers:
+            parts.append(f"{self.strangers} from an unknown writer")
+        if self.bound is not None:
+            parts.insert(0, f"0 lost, so a loss rate of at most {self.bound:.2g} at {CONFIDENCE} confidence")
+        return f"of {self.acknowledged} acknowledged: " + ", ".join(parts)
+
+
+class Attempts(Protocol):
+    """The part of a `pytest_k8sha.faults.probes.ledger.Ledger` that a comparison needs."""
+
+    @property
+    def path(self) -> Path: ...
+
+    @property
+    def attempts(self) -> Mapping[int, Attempt]: ...
+
+
+def compare(
+    ledger: Attempts, read: Iterable[Record], earlier: Sequence[Reading] = (), inject: Interval | None = None
+) -> Loss:
+    """Classifies every attempt of the ledger and every stored record; see `Loss` for the categories.
+
+    ``earlier`` are previous reads, used to find stale records. ``inject`` is when the fault began: later writes are no
+    evidence of holes. Without it, all writes count as sent before the fault.
+
+    Raises `Inconclusive` if nothing was acknowledged: no data is never a pass.
+    """
+    attempts = dict(ledger.attempts)
+    acknowledged = {seq for seq, attempt in attempts.items() if attempt.outcome is Outcome.OK}
+    if not acknowledged:
+        raise Inconclusive(
+            f"no write of the ledger {ledger.path} was acknowledged ({len(attempts)} attempted), so none can be lost"
+        )
+    stored: Counter[int] = Counter()
+    corrupt: set[int] = set()
+    unnumbered = 0
+    for record in read:
+        if record.seq is None:
+            unnumbered += 1
+            continue
+        stored[record.seq] += 1
+        attempt = attempts.get(record.seq)
+        if attempt and sha256(record.payload).hexdigest() != attempt.payload_hash:
+            corrupt.add(record.seq)
+    lost = acknowledged - set(stored)
+    survivors = acknowledged - lost - corrupt
+    # A lost write is a hole if a surviving write began after it was acknowledged. With concurrent writers, sequence
+    # numbers alone do not show which came first.
+    end = inf if inject is None else inject.lo
+    latest = max((attempts[seq].invoked for seq in survivors if attempts[seq].invoked <= end), default=-inf)
+    return Loss(
+        acknowledged=len(acknowledged),
+        ok=sorted(survivors),
+        lost=sorted(lost),
+        recovered=sorted(
+            s for s in stored if s in attempts and attempts[s].outcome is Outcome.INFO and s not in corrupt
+        ),
+        unexpected=sorted(set(stored) - set(attempts)),
+        contradicted=sorted(s for s in stored if s in attempts and attempts[s].outcome is Outcome.FAIL),
+        duplicate=sorted(seq for seq, times in stored.items() if times > 1),
+        corrupt=sorted(corrupt),
+        strangers=unnumbered,
+        stale=sorted(_stale(attempts, survivors, earlier)),
+        holes=sorted(seq for seq in lost if (attempts[seq].settled or inf) <= latest),
+        attempts=attempts,
+    )
+
+
+def _stale(attempts: dict[int, Attempt], survivors: set[int], earlier: Sequence[Reading]) -> set[int]:
+    """Returns the surviving writes that an earlier read should have returned but did not."""
+    late: set[int] = set()
+    for reading in earlier:
+        shown = {record.seq for record in reading.records}
+        due = {seq for seq in survivors if (attempts[seq].settled or inf) < reading.began}
+        late |= due - shown
+    return late
+
+
+def judged(judge: Judge, loss: Loss, inject: Interval, most: float, *, remedy: str = "") -> None:
+    """Checks that a recovery lost at most ``most`` seconds of writes and altered nothing. ``inject`` is when the fault
+    began, on the monotonic clock."""
+    unaltered(judge, loss)
+    within(judge, "RPO", loss.rpo(inject), most, remedy)
+
+
+def unaltered(judge: Judge, loss: Loss) -> None:
+    """Checks that the recovered data are unaltered. The amount of loss is recorded but not evaluated."""
+    judge.measure("writes acknowledged", loss.acknowledged, "writes")
+    judge.measure("writes lost", len(loss.lost), "writes")
+    if loss.bound is not None:
+        judge.measure(f"share of writes that may be lost ({CONFIDENCE})", loss.bound, "", 0.0, loss.bound)
+    judge.that(
+        not loss.altered,
+        "what came back",
+        seen=str(loss),
+        remedy="a rollback to an earlier state cannot explain this: compare the copies of the data",
+        name="ledger",
+        code="data-altered",
+    )

@@ -1,0 +1,160 @@
+"""The extension point through which a monitoring system answers queries and lists its rules."""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+from urllib.parse import urlsplit
+
+from pydantic import Field, field_validator
+
+from pytest_k8sha.core import http_request
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.plan_file import Part
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+DEFAULT_SYSTEM = "prometheus"
+
+
+@dataclass(frozen=True)
+class MetricSample:
+    labels: Mapping[str, str]
+    value: float
+
+
+@dataclass(frozen=True)
+class ClusterAges:
+    """The seconds since each cluster's newest sample, by the value of its label. ``warnings`` say why the server's
+    response may be incomplete."""
+
+    seconds: Mapping[str, float]
+    warnings: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
+class LoadedRule:
+    """An alerting or recording rule of a server. ``firing`` has the labels of each of its firing alerts."""
+
+    group: str
+    name: str
+    query: str
+    is_alert: bool
+    is_evaluated: bool = True
+    error: str = ""
+    firing: Sequence[Mapping[str, str]] = ()
+
+
+@dataclass(frozen=True)
+class DeclaredRule:
+    """A rule in a file or an object, which ``source`` names."""
+
+    source: str
+    group: str
+    name: str
+
+
+@dataclass(frozen=True)
+class MissingSeries:
+    """A part of a query that selects nothing. It is not ``is_certain`` if the series may appear with a failure."""
+
+    reason: str
+    is_certain: bool
+
+
+class MetricsClient(Protocol):
+    """Reads from one server. Every method raises `Inconclusive` without a usable response."""
+
+    def evaluate(self, query: str) -> list[MetricSample]:
+        """Returns the current result of a query. A partial result is not usable."""
+
+    def data_age(self, query: str, labels: Iterable[str]) -> float | None:
+        """Returns the age in seconds of the stalest data behind a result with these labels; None if it has none."""
+
+    def cluster_ages(self, label: str, selector: str = "") -> ClusterAges:
+        """Sends one query for all clusters. Series that the server itself makes about a cluster do not count."""
+
+    def rules(self) -> list[LoadedRule]: ...
+
+    def reload_problem(self) -> str:
+        """Returns why the server does not run its current configuration; empty if it reports no problem."""
+
+    def missing_series(self, rules: Sequence[LoadedRule], history: float, optional: str) -> list[list[MissingSeries]]:
+        """Returns for each rule what it cannot find in the last ``history`` seconds. ``optional`` is a regular
+        expression for the metrics that may be missing."""
+
+
+@dataclass(frozen=True)
+class MetricSource:
+    """A monitoring system, which a file selects with ``system: NAME``."""
+
+    name: str
+    connect: Callable[[str, str], MetricsClient]
+    """Gets the base URL, and a bearer token or an empty string."""
+    query_problem: Callable[[str], str]
+    """Returns why a query cannot be a steady state; empty if it can."""
+    selector_problem: Callable[[str], str]
+    rules_in_file: Callable[[Path], list[DeclaredRule]]
+    """Raises `FileProblems`."""
+    rules_on_cluster: Callable[[Cluster], list[DeclaredRule]]
+
+
+METRIC_SOURCES: ExtensionPoint[MetricSource] = ExtensionPoint("metric_sources")
+
+
+class MetricsServer(Part):
+    """A server that answers queries."""
+
+    url: str = Field(description="the base URL of its API")
+    system: str = Field(default=DEFAULT_SYSTEM, description="the monitoring system; docs/monitoring.md lists them")
+    token: str = Field(default="", description="a bearer token, as env:VARIABLE or file:/ABSOLUTE/PATH")
+
+    @field_validator("url")
+    @classmethod
+    def _validate_url(cls, url: str) -> str:
+        if "@" in url or "?" in url:
+            raise ValueError("the URL must have neither credentials nor parameters; use `token`")
+        try:
+            http_request.checked(url)
+        except UsageError as error:
+            raise ValueError(str(error)) from error
+        if "/api/v1" in urlsplit(url).path.removeprefix("/api/v1/namespaces/"):
+            raise ValueError("give the base URL, without /api/v1")
+        return url.rstrip("/")
+
+    @field_validator("system")
+    @classmethod
+    def _validate_system(cls, name: str) -> str:
+        if name not in (names := [source.name for source in METRIC_SOURCES]):
+            raise ValueError(f"{name!r} is not a monitoring system; allowed: {', '.join(names)}")
+        return name
+
+    @field_validator("token")
+    @classmethod
+    def _validate_token(cls, reference: str) -> str:
+        if not re.fullmatch(r"|env:\w+|file:/.+", reference):
+            raise ValueError("a token is a secret; write env:VARIABLE or file:/ABSOLUTE/PATH")
+        return reference
+
+    @property
+    def source(self) -> MetricSource:
+        return next(source for source in METRIC_SOURCES if source.name == self.system)
+
+    def connect(self) -> MetricsClient:
+        """Sends no request. Raises `UsageError` if the token cannot be read."""
+        kind, _, name = self.token.partition(":")
+        try:
+            token = (Path(name).read_text("ascii") if kind == "file" else os.environ.get(name, "")).strip()
+        except (OSError, UnicodeDecodeError):
+            token = ""
+        if self.token and not re.fullmatch(r"[!-~]+", token):
+            remedy = "put only the token in that variable or file"
+            raise UsageError("the token is missing, unreadable or not one word", value=self.token, remedy=remedy)
+        return self.source.connect(self.url, token)

@@ -1,0 +1,132 @@
+"""`inside`: a probe target whose requests are sent from a pod of the cluster."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from pytest_k8sha.core.errors import NotEvaluated, UsageError
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.faults.probes.api import access
+from pytest_k8sha.faults.probes.pod_requests import KINDS
+from pytest_k8sha.faults.probes.target import NONCE, Target
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+FASTEST = 50.0
+"""The highest rate, in requests per second. Each passes the API server and a kubelet."""
+
+
+def inside(
+    cluster: Cluster,
+    url: str,
+    *,
+    expect: str = "",
+    instance: str = "",
+    namespace: str = "",
+    labels: Mapping[str, str] | None = None,
+    node: str = "",
+) -> Target:
+    """Returns a target that is requested from a pod: with the cluster's DNS, through its node's routing rules, and
+    under the NetworkPolicies that apply to it.
+
+    For ``http://…`` the pod sees the body but not the status, so ``expect``, ``instance`` (``json:FIELD``) or
+    ``{nonce}`` in the URL must distinguish a good response from an error page. ``tcp://HOST:PORT`` succeeds if the
+    server sends anything or closes the connection; a silent connection looks like none, and counts as a timeout.
+    ``dns://SERVER/NAME`` succeeds if that name server returns an address.
+
+    ``namespace``, which the run must own, ``labels`` and ``node`` place the pod. Without a namespace, a new one is
+    created and deleted with the probe.
+
+    Raises `NotEvaluated` if no pod can be created or run, and `UsageError` for a target that a pod cannot request.
+    """
+    if cluster.ceiling < Impact.EXERCISE:
+        raise NotEvaluated(
+            f"a pod probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
+        )
+    return PodTarget(
+        url,
+        expect=expect,
+        instance=instance,
+        cluster=cluster,
+        namespace=namespace,
+        labels=dict(labels or {}),
+        node=node,
+    )
+
+
+def check_askable(target: Target) -> None:
+    """Raises `UsageError` for a target whose responses cannot be evaluated from a pod."""
+    kind_name = Target.describe(target)["kind"]
+    if kind_name not in KINDS:
+        raise UsageError(
+            "a probe from a pod does not support TLS", value=target.url, allowed=[f"{kind}://…" for kind in KINDS]
+        )
+    if kind_name != "http" and (target.expect or target.instance):
+        raise UsageError(
+            "for TCP and DNS, a probe from a pod sees only whether the request succeeded",
+            value=target.expect or target.instance,
+            remedy="leave out expect and instance",
+        )
+    if kind_name == "http" and not (target.expect or NONCE in target.url or target.instance.startswith("json:")):
+        raise UsageError(
+            "a probe from a pod cannot see the HTTP status, and would count an error page as a success",
+            value=target.url,
+            remedy="state what a good response contains: expect='…'",
+        )
+
+
+@dataclass(frozen=True)
+class PodTarget(Target):
+    """The target that `inside` returns."""
+
+    cluster: Cluster = field(kw_only=True)
+    namespace: str = ""
+    labels: Mapping[str, str] = field(default_factory=dict)
+    node: str = ""
+    relayed: ClassVar[bool] = True
+
+    @property
+    def name(self) -> str:
+        return f"{super().name} from a pod of {self.cluster.name}"
+
+    def describe(self) -> dict[str, Any]:
+        config = super().describe()
+        check_askable(self)
+        return {**config, "kind": "pod", "asks": config["kind"], **access(self.cluster)}
+
+    @contextmanager
+    def opened(self, rate: float) -> Iterator[dict[str, Any]]:
+        """Yields once the pod's agent responds. Raises `UsageError` for a rate that would itself load the cluster, and
+        `NotEvaluated` if the pod does not start."""
+        from pytest_k8sha.rules.tenancy import escape_pods
+        from pytest_k8sha.rules.tenancy.network import probe_pods
+
+        cluster = self.cluster
+        if rate > FASTEST:
+            raise UsageError(
+                "a probe from a pod must send fewer requests per second", value=rate, allowed=[f"up to {FASTEST:g}"]
+            )
+        missing = cluster.capabilities.missing(["nodes:real"])
+        if missing:
+            raise NotEvaluated(f"a probe from a pod {missing[0]}")
+        image = escape_pods.ensure_image(cluster)
+        with ExitStack() as stack:
+            namespace = self.namespace
+            if not namespace:
+                namespace = cluster.create_namespace("k8sha-probe")
+                stack.callback(cluster.delete_namespace, namespace, wait=False)
+            pod = probe_pods.pod_of(nonce("probe"), self.labels, self.node or None, image, (probe_pods.CONTROL,))
+            pod["metadata"]["namespace"] = namespace
+            (created,) = stack.enter_context(escape_pods.serving(cluster, [pod]))
+            config = {
+                "pod": created["metadata"]["name"],
+                "namespace": namespace,
+                "agent": probe_pods.CONTROL,
+                "rate": rate,
+            }
+            yield {**self.describe(), **config}

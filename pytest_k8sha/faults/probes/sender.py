@@ -1,0 +1,234 @@
+"""The process of a probe: ``python -m pytest_k8sha.faults.probes.sender ORDER FD``.
+
+Sends request k at t0 + k * period on the monotonic clock, regardless of earlier requests, and streams each sample to a
+file. It is a separate process so that the test cannot delay it, and imports only what its target needs. It exits when
+its parent writes to the pipe FD, or dies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import json
+import math
+import os
+import queue
+import secrets
+import select
+import selectors
+import shutil
+import sys
+import threading
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.faults.probes.keepalive import Held
+from pytest_k8sha.faults.probes.protocols import Names, Port, Result, Web, failure
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.standby import WithStandby
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+OWNER_GONE = "owner gone"
+HEAD_START = 0.02
+"""Seconds between the start of the loop and the first request."""
+
+
+class Asker(Protocol):
+    """A client for one kind of target."""
+
+    async def ask(self, nonce: str) -> Result: ...
+
+
+def asker(order: Mapping[str, Any]) -> Asker:
+    """Returns the client for the kind of target that ``order`` describes."""
+    kinds: dict[str, Callable[[Mapping[str, Any]], Asker]] = {"http": Web, "https": Web, "tcp": Port, "dns": Names}
+    if order["kind"] == "api":
+        from pytest_k8sha.faults.probes.apicalls import Calls  # here, since it imports the Kubernetes client
+
+        return Calls(order)
+    if order["kind"] == "pod":
+        from pytest_k8sha.faults.probes.pod_client import PodProbeClient  # as above
+
+        return PodProbeClient(order)
+    if order.get("standby"):
+        return WithStandby(order)
+    if order.get("held"):
+        return Held(order)
+    return kinds[order["kind"]](order)
+
+
+class _Precise(selectors.DefaultSelector):
+    """The system's selector without epoll's rounding of a wait up to the next millisecond: `select` on the selector's
+    own descriptor wakes to the microsecond."""
+
+    def select(self, timeout: float | None = None) -> Any:
+        if timeout is not None and timeout > 0:
+            select.select([self.fileno()], [], [], timeout)
+            timeout = 0
+        return super().select(timeout)
+
+
+class Lines:
+    """A JSON Lines file. A thread writes it, so that a busy disk does not delay the probe."""
+
+    def __init__(self, out: int) -> None:
+        self._out = out
+        self._waiting: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
+
+    def write(self, line: Any) -> None:
+        self._waiting.put(json.dumps(line, separators=(",", ":")).encode() + b"\n")
+
+    def close(self) -> None:
+        """Waits until all lines are written."""
+        self._waiting.put(b"")
+        self._thread.join()
+
+    def _run(self) -> None:
+        while rest := self._waiting.get():
+            while rest:
+                rest = rest[os.write(self._out, rest) :]
+
+
+class Sender:
+    """Sends requests on a fixed schedule. ``period`` and ``timeout`` are in seconds."""
+
+    def __init__(self, target: Asker, *, period: float, timeout: float, out: Lines, keep: bool) -> None:
+        self._target = target
+        self._period = period
+        self._timeout = timeout
+        self._max_lateness = max(period / 2, timeout / 10)
+        self._out = out
+        self._keep = keep
+        self._tasks: set[asyncio.Task[None]] = set()
+        self.reason = ""
+        """Why sending stopped; empty while it continues."""
+        self._stopped = asyncio.Event()
+        self._next: asyncio.TimerHandle | None = None
+        self._k = 0
+        """The number of the next request."""
+        self._t0 = math.inf
+
+    async def run(self, head: Mapping[str, Any], pipe: int) -> None:
+        """Sends until it is stopped, then waits for requests in flight."""
+        loop = asyncio.get_running_loop()
+        os.set_blocking(pipe, False)
+        loop.add_reader(pipe, self._read_command, pipe)
+        self._watch(os.getppid())
+        self._t0 = clock.now() + HEAD_START
+        self._out.write({**head, "t0": self._t0, "period": self._period, "timeout": self._timeout, "pid": os.getpid()})
+        self._arm()
+        await self._stopped.wait()
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=self._timeout + 1)
+        self._out.write({"end": self.reason, "at": clock.now()})
+
+    def _read_command(self, pipe: int) -> None:
+        try:
+            command = os.read(pipe, 64)
+        except BlockingIOError:
+            return
+        asyncio.get_running_loop().remove_reader(pipe)
+        self._end("stopped" if command else OWNER_GONE)
+
+    def _watch(self, owner: int) -> None:
+        """Polls the parent's pid, because a process that the parent forked may keep the pipe open after it dies."""
+        if os.getppid() != owner:
+            self._end(OWNER_GONE)
+        elif not self.reason:
+            asyncio.get_running_loop().call_later(1.0, self._watch, owner)
+
+    def _end(self, reason: str) -> None:
+        self.reason = self.reason or reason
+        if self._next:
+            self._next.cancel()
+        if not self._stopped.is_set():
+            self._skip_overdue(clock.now())  # it may have woken only now
+        self._stopped.set()
+
+    def _arm(self) -> None:
+        loop = asyncio.get_running_loop()
+        # The event loop also uses the monotonic clock, but only `core.clock` may read it.
+        self._next = loop.call_at(loop.time() + max(0.0, self._due - clock.now()), self._tick)
+
+    @property
+    def _due(self) -> float:
+        return self._t0 + self._k * self._period
+
+    def _tick(self) -> None:
+        """Sends the request that is due."""
+        now = clock.now()
+        self._skip_overdue(now)
+        if self._due <= now:
+            self._send(self._k, self._due)
+            self._k += 1
+        self._arm()
+
+    def _skip_overdue(self, now: float) -> None:
+        """Records the requests that this process woke too late for as missed."""
+        while now - self._due > self._period / 2:
+            self._missed(self._k, self._due, now)
+            self._k += 1
+
+    def _missed(self, k: int, scheduled: float, now: float) -> None:
+        self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", f"{(now - scheduled) * 1000:.1f} ms late"])
+
+    def _send(self, k: int, scheduled: float) -> None:
+        task = asyncio.create_task(self._sample(k, scheduled))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _sample(self, k: int, scheduled: float) -> None:
+        nonce = secrets.token_hex(6)
+        sent = clock.now()
+        if sent - scheduled > self._period / 2:
+            self._missed(k, scheduled, sent)
+            return
+        try:
+            async with asyncio.timeout(self._timeout):
+                result = await self._target.ask(nonce)
+        except Exception as error:  # noqa: BLE001 - every error is recorded in the sample
+            result = failure(error)
+        done = clock.now()
+        if result.outcome is Outcome.TIMEOUT and done - sent - self._timeout > self._max_lateness:
+            # This process woke late, and the response may have been waiting.
+            result = Result(Outcome.MISSED, detail=f"{(done - sent - self._timeout) * 1000:.1f} ms late to time out")
+        if result.outcome is Outcome.MISSED:
+            self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", result.detail])
+            return
+        line = [k, scheduled, sent, done, result.outcome, nonce, result.instance, result.detail]
+        self._out.write([*line, result.raw] if self._keep else line)
+
+
+def main(order_file: str, pipe: str) -> int:
+    config = json.loads(Path(order_file).read_text())
+    target = config["target"]
+    processes.raise_priority()
+    sys.setswitchinterval(0.001)  # the longest time that another thread may delay the event loop
+    out = os.open(config["samples"], os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+    client = asker(target)
+    gc.collect()
+    gc.freeze()  # keeps the collector from scanning these objects while samples are due
+
+    async def probe() -> str:
+        lines = Lines(out)
+        keep = bool(target.get("keep"))
+        sender = Sender(client, period=1 / config["rate"], timeout=config["timeout"], out=lines, keep=keep)
+        await sender.run({"target": target["name"], "rate": config["rate"]}, int(pipe))
+        lines.close()
+        return sender.reason
+
+    with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(_Precise())) as runner:
+        reason = runner.run(probe())
+    if reason == OWNER_GONE:
+        # No other process will remove the folder, and it may contain keys. Samples to keep are stored elsewhere.
+        shutil.rmtree(Path(order_file).parent, ignore_errors=True)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,217 @@
+"""Records the state of a cluster by polling its pods, nodes and endpoints.
+
+Each state has the times of its request and its response, which bound the time of every change. A failed poll is
+omitted, which widens these bounds.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Self
+
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.polling import Poller
+from pytest_k8sha.faults.probes.transition import ObservedTransition
+from pytest_k8sha.rules.workloads.model import is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.workloads.model import Workload
+
+POLL_INTERVAL = 0.2
+"""Seconds between the starts of two polls."""
+
+FINAL_POLL_TIMEOUT = 10.0
+"""The maximum seconds to wait for one more poll after a wait has timed out."""
+
+
+@dataclass(frozen=True)
+class PodState:
+    """The recorded state of a pod. ``leaving`` means that it is terminating."""
+
+    uid: str
+    namespace: str
+    name: str
+    node: str
+    labels: Mapping[str, str]
+    ready: bool
+    leaving: bool
+    restarts: int
+    address: str
+    trouble: str
+
+    @classmethod
+    def of(cls, pod: Mapping[str, Any]) -> PodState:
+        meta, spec, status = pod["metadata"], pod.get("spec") or {}, pod.get("status") or {}
+        containers = status.get("containerStatuses") or []
+        return cls(
+            uid=str(meta["uid"]),
+            namespace=str(meta["namespace"]),
+            name=str(meta["name"]),
+            node=str(spec.get("nodeName") or ""),
+            labels=meta.get("labels") or {},
+            ready=is_ready(pod),
+            leaving=bool(meta.get("deletionTimestamp")),
+            restarts=sum(int(c.get("restartCount") or 0) for c in containers),
+            address=str(status.get("podIP") or ""),
+            trouble=trouble(pod),
+        )
+
+
+def trouble(pod: Mapping[str, Any]) -> str:
+    """Returns why a pod is not running, as the scheduler or the kubelet reports it, or an empty string."""
+    status = pod.get("status") or {}
+    for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
+        waiting = (container.get("state") or {}).get("waiting") or {}
+        if waiting.get("reason") and waiting["reason"] not in {"ContainerCreating", "PodInitializing"}:
+            return f"{waiting['reason']}: {waiting.get('message', '')}".rstrip(": ")
+    for condition in status.get("conditions") or []:
+        if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
+            return f"{condition.get('reason')}: {condition.get('message')}"
+    return ""
+
+
+@dataclass(frozen=True)
+class ClusterState:
+    """The state at one time. ``serving`` holds, for each Service (namespace and name), the uids of the ready pods in
+    its EndpointSlices; ``nodes`` whether each node is Ready, ``tainted`` the keys of its NoExecute taints."""
+
+    asked: float
+    answered: float
+    pods: Mapping[str, PodState]
+    serving: Mapping[tuple[str, str], frozenset[str]]
+    nodes: Mapping[str, bool]
+    tainted: Mapping[str, frozenset[str]]
+
+    def of(self, workload: Workload) -> list[PodState]:
+        """Returns the pods that a workload selects."""
+        selector = workload.spec.get("selector")
+        return [
+            pod
+            for pod in self.pods.values()
+            if pod.namespace == workload.namespace and selects(selector, dict(pod.labels))
+        ]
+
+    def ready(self, workload: Workload) -> list[PodState]:
+        """Returns the pods of a workload that are ready and not being deleted."""
+        return [pod for pod in self.of(workload) if pod.ready and not pod.leaving]
+
+
+class StateRecorder(Poller):
+    """Records the state of a cluster in a thread, from `__enter__` to `__exit__`."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__("state")
+        self._cluster = cluster
+        self._states: list[ClusterState] = []
+        self.problems: list[str] = []
+
+    def __enter__(self) -> Self:
+        self._cluster.client.discovery.preferred  # noqa: B018 - read once here, not by the thread
+        super().__enter__()
+        eventually(lambda: bool(self._states), what="the first poll of the cluster", timeout=30.0, interval=0.05)
+        return self
+
+    @property
+    def frames(self) -> list[ClusterState]:
+        return list(self._states)
+
+    @property
+    def last(self) -> ClusterState:
+        return self._states[-1]
+
+    def within(self, since: float, until: float | None = None) -> Iterator[ClusterState]:
+        """Yields the states whose poll started after ``since`` and ended by ``until``, on the monotonic clock."""
+        for state in self.frames:
+            if state.asked >= since and (until is None or state.answered <= until):
+                yield state
+
+    def moment(self, so: Callable[[ClusterState], bool], *, since: float) -> ObservedTransition:
+        """Returns when a condition became true, in seconds from ``since``. Earlier states are ignored."""
+        transition = ObservedTransition()
+        for state in self.within(since):
+            transition.look(so=so(state), asked=state.asked - since, answered=state.answered - since)
+            if transition.hi is not None:
+                break
+        return transition
+
+    def least(self, workload: Workload, *, since: float, until: float | None = None) -> int | None:
+        """Returns the lowest recorded number of ready pods of a workload; None without a state."""
+        counts = [len(state.ready(workload)) for state in self.within(since, until)]
+        return min(counts) if counts else None
+
+    def until(self, so: Callable[[ClusterState], bool], *, timeout: float, what: str) -> bool:
+        """Waits until a new state meets a condition. Returns False after ``timeout`` seconds, once one more state has
+        been recorded."""
+        started_at = clock.now()
+        try:
+            eventually(
+                lambda: self.last.asked >= started_at and so(self.last),
+                what=what,
+                timeout=timeout,
+                interval=POLL_INTERVAL / 2,
+                growth=1.0,
+            )
+        except WaitTimeout:
+            ended = clock.now()
+            with suppress(WaitTimeout):  # the bounds then show how long the cluster was observed
+                eventually(
+                    lambda: self.last.asked >= ended,
+                    what="a final poll",
+                    timeout=FINAL_POLL_TIMEOUT,
+                    interval=POLL_INTERVAL / 2,
+                )
+            return False
+        return True
+
+    def look(self) -> float:
+        started_at = clock.now()
+        try:
+            self._states.append(look(self._cluster))
+        except RequestError as error:
+            self.problems.append(str(error))
+        return POLL_INTERVAL - (clock.now() - started_at)
+
+
+def look(cluster: Cluster) -> ClusterState:
+    """Reads the state once. Raises `ApiError` and `TransportError`."""
+    requested = clock.now()
+    pods = cluster.resource("v1", "Pod").list()
+    slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list()
+    nodes = cluster.resource("v1", "Node").list()
+    answered = clock.now()
+    return ClusterState(
+        requested,
+        answered,
+        {p["metadata"]["uid"]: PodState.of(p) for p in pods},
+        serving(slices),
+        {n["metadata"]["name"]: is_ready(n) for n in nodes},
+        {n["metadata"]["name"]: _taints(n) for n in nodes},
+    )
+
+
+def serving(slices: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], frozenset[str]]:
+    """Returns the uids of the pods that get new connections, by Service."""
+    ready_uids: dict[tuple[str, str], set[str]] = {}
+    for endpoint_slice in slices:
+        meta = endpoint_slice["metadata"]
+        name = (meta.get("labels") or {}).get("kubernetes.io/service-name", "")
+        service_uids = ready_uids.setdefault((str(meta.get("namespace", "")), name), set())
+        for endpoint in endpoint_slice.get("endpoints") or []:
+            conditions = endpoint.get("conditions") or {}
+            uid = (endpoint.get("targetRef") or {}).get("uid", "")
+            # An unset condition counts as true, as the EndpointSlice API defines.
+            if uid and conditions.get("ready") is not False:
+                service_uids.add(uid)
+    return {key: frozenset(uids) for key, uids in ready_uids.items()}
+
+
+def _taints(node: Mapping[str, Any]) -> frozenset[str]:
+    taints = (node.get("spec") or {}).get("taints") or []
+    return frozenset(str(t["key"]) for t in taints if t.get("effect") == "NoExecute")

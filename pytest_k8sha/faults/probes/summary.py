@@ -1,0 +1,187 @@
+"""Summarizes a probe: findings and measurements for the judge, and plain data for the report.
+
+The samples stay in their file, which the summary names with its digest. Times are seconds since the first success; an
+unknown end is None.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.windows import quantile
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.faults.probes.objective import Objective
+    from pytest_k8sha.faults.probes.outage import Judgement, Outage
+    from pytest_k8sha.faults.probes.sample import Sample
+    from pytest_k8sha.faults.probes.target import Target
+    from pytest_k8sha.rules.judge import Judge
+
+WINDOWS_KEPT = 200
+INSTANCES_KEPT = 20
+STEPS = 240
+"""Columns of the timeline strip; each aggregates the samples of a short period."""
+
+
+class Probe(Protocol):
+    """The part of a `pytest_k8sha.faults.probes.availability.Probe` that a summary needs."""
+
+    target: Target
+    rate: float
+    timeout: float
+    objective: Objective | None
+    path: Path | None
+    digest: str
+    started: str
+
+
+def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str = "") -> None:
+    """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` is as for
+    `Judge.bad`.
+
+    Raises `UsageError` if the probe has no objective.
+    """
+    if probe.objective is None:
+        raise UsageError("there is no objective to evaluate", remedy="give the probe one, such as 'downtime <= 5s'")
+    judgements = outage.judgements()
+    outages = _describe_outages(outage)
+    for judgement in judgements:
+        label = f"{subject}: {judgement.clause.figure}" if len(judgements) > 1 else subject
+        description = f"{judgement}; {outages}"
+        if judgement.verdict is Verdict.PASSED:
+            judge.ok(label, description)
+        elif judgement.verdict is Verdict.FAILED:
+            judge.bad(
+                label,
+                seen=description,
+                rule=f"{judgement.clause.text}, for {subject}",
+                name=name or subject,
+                code=f"objective-missed:{judgement.clause.figure}",
+            )
+        else:
+            judge.unsure(label, description)
+        factor = 100 if judgement.clause.unit == "%" else 1
+        lo, hi = judgement.value.lo * factor, judgement.value.hi * factor
+        judge.measure(f"{judgement.clause.figure} of {subject}", hi, judgement.clause.unit, lo, hi)
+    judge.timelines.append(summary(probe, outage, subject, judgements))
+
+
+def summary(probe: Probe, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()) -> dict[str, Any]:
+    """Returns the plain data from which the report draws the probe's timeline."""
+    began = outage.began
+    reached = max((s.done or s.scheduled for s in outage.samples), default=began)
+
+    def at(moment: float | None) -> float | None:
+        return None if moment is None or not math.isfinite(moment) else round(moment - began, 4)
+
+    return {
+        "subject": subject,
+        "target": probe.target.name,
+        "rate": probe.rate,
+        "timeout": probe.timeout,
+        "started": probe.started,
+        "seconds": round(reached - began, 4),
+        "samples": len(outage.samples),
+        "outcomes": {str(outcome): count for outcome, count in outage.outcomes.most_common()},
+        "instances": dict(outage.instances.most_common(INSTANCES_KEPT)),
+        "broken": outage.broken,
+        "faults": [
+            {"name": f.name, "start": at(f.start), "end": at(f.end), "undone": at(f.undone)} for f in outage.faults
+        ],
+        "windows": [
+            {
+                "start": [at(w.start.lo), at(w.start.hi)],
+                "end": [at(w.end.lo), at(w.end.hi)],
+                "lo": _json_number(w.duration.lo),
+                "hi": _json_number(w.duration.hi),
+                "failures": w.failures,
+                "said": w.words + (f": {w.detail}" if w.detail else ""),
+            }
+            for w in sorted(outage.windows, key=lambda w: -w.duration.lo)[:WINDOWS_KEPT]
+        ],
+        "windows_all": len(outage.windows),
+        "figures": {
+            "downtime": _pair(outage.total),
+            "longest": _pair(outage.longest),
+            **({"recovery": _pair(outage.recovery)} if outage.recovery else {}),
+            **({"budget": _pair(outage.budget_used)} if outage.budget_used else {}),
+            "error_rate": _pair(outage.error_rate),
+            **{f"p{share * 100:g}": _pair(outage.latency(share)) for share in (0.5, 0.99, 0.999)},
+        },
+        "objective": [
+            {
+                "text": j.clause.text,
+                "figure": j.clause.figure,
+                "limit": j.clause.limit,
+                "unit": j.clause.unit,
+                "lo": _json_number(j.value.lo),
+                "hi": _json_number(j.value.hi),
+                "verdict": str(j.verdict),
+                "reason": j.reason,
+            }
+            for j in judgements
+        ],
+        "strip": _strip(outage.samples, began, reached, 1 / probe.rate),
+        "file": str(probe.path) if probe.path else "",
+        "digest": probe.digest,
+    }
+
+
+def _strip(samples: Sequence[Sample], began: float, reached: float, period: float) -> dict[str, Any]:
+    """Groups the samples by scheduled time into at most `STEPS` equal buckets, each at least one period long.
+
+    ``half`` and ``most`` are the median and maximum latency of the successes in milliseconds; None if there are none.
+    """
+    step = max((reached - began) / STEPS, period)
+    count = math.ceil((reached - began) / step) or 1
+    latencies: list[list[float]] = [[] for _ in range(count)]
+    failed, missed = [0] * count, [0] * count
+    for sample in samples:
+        step_index = min(count - 1, max(0, int((sample.scheduled - began) / step)))
+        if sample.outcome is Outcome.MISSED:
+            missed[step_index] += 1
+        elif sample.ok:
+            latencies[step_index].append((sample.done - sample.sent) * 1000)
+        else:
+            failed[step_index] += 1
+    for values in latencies:
+        values.sort()
+    return {
+        "step": round(step, 5),
+        "half": [round(quantile(values, 0.5), 2) if values else None for values in latencies],
+        "most": [round(values[-1], 2) if values else None for values in latencies],
+        "failed": failed,
+        "missed": missed,
+    }
+
+
+def _describe_outages(outage: Outage) -> str:
+    """Describes the requests and outages in a few words, for a finding."""
+    windows = outage.windows
+    parts, since = [f"{outage.sent} requests, {outage.failed} failed"], outage.counted
+    if since.sent < outage.sent:
+        parts.append(f"{since.failed} of {since.sent} since the fault")
+    if outage.missed:
+        parts.append(f"{outage.missed} samples missed by this machine")
+    if windows:
+        worst = max(windows, key=lambda w: w.duration.lo)
+        shown = f"{len(windows)} windows, the longest {worst.duration} s" if len(windows) > 1 else "one window"
+        parts.append(f"{shown} ({worst.words}{f': {worst.detail}' if worst.detail else ''})")
+    return ", ".join(parts)
+
+
+def _pair(value: Interval) -> list[float | None]:
+    return [_json_number(value.lo), _json_number(value.hi)]
+
+
+def _json_number(value: float) -> float | None:
+    """Rounds a value, or returns None if it is unbounded: JSON has no infinity."""
+    return round(value, 6) if math.isfinite(value) else None

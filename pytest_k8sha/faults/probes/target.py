@@ -1,0 +1,132 @@
+"""A probe's target: an address, and what its response must contain."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, ClassVar
+from urllib.parse import parse_qs, urlsplit
+
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+    from pathlib import Path
+
+    from pytest_k8sha.faults.probes.sample import Answer
+
+NONCE = "{nonce}"
+"""A placeholder for a value unique to each request, in the URL, the headers, ``send`` and ``expect``."""
+
+_SCHEMES = ("http", "https", "tcp", "dns")
+_PORTS = {"http": 80, "https": 443, "dns": 53}
+_INSTANCE = ("body", "header:NAME", "json:FIELD.FIELD")
+
+
+@dataclass(frozen=True)
+class Target:
+    """``http(s)://…``, ``tcp://HOST:PORT`` or ``dns://SERVER[:PORT]/NAME?type=A``.
+
+    A success is a response that has one of the ``status`` codes (HTTP) and contains ``expect``. `NONCE` in the URL, a
+    header or ``send`` must be echoed, which exposes cached or misrouted responses. ``instance`` says where a response
+    names its sender: ``body``, ``header:NAME`` or ``json:FIELD.FIELD``; a response without it is wrong. Alternatively,
+    ``parse`` validates an HTTP response and returns the instance, or None if it is wrong.
+
+    A name is resolved once, when the probe starts: use ``dns://`` to probe names, and ``fresh`` for an HTTP service
+    that fails over by DNS. ``ca`` is a file with the CA certificates of an ``https`` target; ``verify=False`` accepts
+    any certificate. Raises `UsageError` for invalid values.
+    """
+
+    url: str
+    method: str = "GET"
+    headers: Mapping[str, str] = field(default_factory=dict)
+    status: tuple[int, ...] = (200,)
+    expect: str = ""
+    instance: str = ""
+    send: str = ""
+    """The data to send to a ``tcp`` target after connecting. Without it, only the connection is tested."""
+    ca: Path | None = None
+    verify: bool = True
+    parse: Callable[[Answer], str | None] | None = None
+    fresh: bool = False
+    held: bool = False
+    """HTTP: all requests use the connection that the first one opened, and fail once it has closed. This measures how a
+    fault affects existing connections. Responses must state their length."""
+
+    unseen: str = ""
+    """What may fail for users while this target succeeds, and how to detect it. If set, no error rate passes."""
+
+    relayed: ClassVar[bool] = False
+    """Whether an agent sends the requests for the probe. Latencies then include the round trip to the agent."""
+
+    def __post_init__(self) -> None:
+        self.describe()
+
+    @property
+    def name(self) -> str:
+        """The URL for display, without user, password and query, which may contain secrets."""
+        parts = urlsplit(self.url)
+        return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
+
+    @contextmanager
+    def opened(self, rate: float) -> Iterator[dict[str, Any]]:  # noqa: ARG002 - a target may need to prepare for it
+        """Yields the configuration for the probe's process. Anything created for it is removed after the block."""
+        yield self.describe()
+
+    def describe(self) -> dict[str, Any]:
+        """The target as plain data."""
+        try:
+            parts = urlsplit(self.url)
+            port = parts.port
+        except ValueError as error:
+            raise UsageError(f"the probe's target cannot be parsed ({error})", value=self.url) from error
+        if parts.scheme not in _SCHEMES:
+            raise UsageError("unknown kind of probe target", value=self.url, allowed=[f"{s}://…" for s in _SCHEMES])
+        if not parts.hostname:
+            raise UsageError("the probe's target names no host", value=self.url)
+        port = _PORTS.get(parts.scheme) if port is None else port
+        if not port:
+            raise UsageError("the probe's target names no port", value=self.url, remedy="tcp://HOST:PORT")
+        if self.ca and not self.ca.is_file():
+            raise UsageError("the probe's CA file does not exist", value=str(self.ca))
+        if self.held and parts.scheme not in {"http", "https"}:
+            raise UsageError("only an HTTP connection can be kept open (held=True)", value=self.url)
+        if self.instance and self.instance != "body" and self.instance.partition(":")[0] not in {"header", "json"}:
+            raise UsageError("unknown source of the instance", value=self.instance, allowed=_INSTANCE)
+        config = {"kind": parts.scheme, "name": self.name, "host": parts.hostname, "port": port, "expect": self.expect}
+        match parts.scheme:
+            case "dns":
+                name = parts.path.strip("/")
+                if not name:
+                    raise UsageError("a DNS target needs a name to look up", value=self.url, remedy="dns://SERVER/NAME")
+                if not _is_valid_dns_name(name):
+                    raise UsageError("this is not a valid DNS name", value=name)
+                kind = parse_qs(parts.query).get("type", ["A"])[0].upper()
+                if kind not in {"A", "AAAA"}:
+                    raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
+                return {**config, "question": name, "type": kind}
+            case "tcp":
+                return {**config, "send": self.send}
+            case _:
+                return {
+                    **config,
+                    "method": self.method,
+                    "path": (parts.path or "/") + (f"?{parts.query}" if parts.query else ""),
+                    "host_header": parts.netloc.rpartition("@")[2],
+                    "headers": dict(self.headers),
+                    "status": list(self.status),
+                    "instance": self.instance,
+                    "keep": self.parse is not None,
+                    "fresh": self.fresh,
+                    "held": self.held,
+                    "ca": str(self.ca) if self.ca else "",
+                    "verify": self.verify,
+                }
+
+
+def _is_valid_dns_name(name: str) -> bool:
+    """Whether each part of a name has 1 to 63 bytes (RFC 1035, section 2.3.4)."""
+    try:
+        return all(label.encode("idna") for label in name.rstrip(".").split("."))
+    except UnicodeError:
+        return False

@@ -1,0 +1,74 @@
+"""Compares a measured interval with an objective."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.objective import Clause
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.judge import Judge
+
+
+class Objectives(Protocol):
+    """The objectives of a restore plan or a failover plan."""
+
+    @property
+    def rto(self) -> float: ...
+
+
+def verdict(value: Interval, most: float) -> Verdict:
+    """Returns passed if the entire interval is at or below ``most``, failed if it is entirely above, and otherwise
+    inconclusive: a measurement that is too coarse proves nothing."""
+    return Clause("", "<=", most, "").judge(value)
+
+
+def within(
+    judge: Judge,
+    subject: str,
+    value: Interval,
+    most: float,
+    remedy: str = "",
+    *,
+    name: str = "",
+    code: str = "objective-exceeded",
+) -> None:
+    """Checks a duration against its objective, and records it as a measurement. ``name`` and ``code`` are as for
+    `Judge.bad`."""
+    judge.measure(subject, value.hi, "s", value.lo, value.hi)
+    description = f"{value} s, the objective is {most:g} s"
+    match verdict(value, most):
+        case Verdict.PASSED:
+            judge.ok(subject, description)
+        case Verdict.FAILED:
+            judge.bad(subject, seen=description, remedy=remedy, name=name, code=code)
+        case _:
+            judge.unsure(subject, f"{description}: the measurement is too coarse to tell")
+
+
+def in_time(judge: Judge, took: Interval, objectives: Objectives) -> None:
+    """Checks that a trial restore, which is only part of a recovery, does not exceed the RTO by itself."""
+    within(
+        judge,
+        "time of the restore",
+        took,
+        objectives.rto,
+        "restore less data, restore parts in parallel, or relax the RTO",
+        name="restore",
+    )
+
+
+def check_age(
+    judge: Judge, subject: str, created: Interval, now: Interval, most: float, remedy: str = "", *, name: str = ""
+) -> None:  # noqa: PLR0913, RUF100
+    """Checks the age of a backup, snapshot or copy. ``created`` bounds its creation time and ``now`` the current time
+    on the same clock, both in epoch seconds. A timestamp in the future fails: it could make an old backup look
+    fresh."""
+    if created.lo > now.hi:
+        ahead = f"its timestamp is {created.lo - now.hi:.0f} s newer than now: a clock or the backup is wrong"
+        judge.bad(subject, seen=ahead, remedy="synchronize the clocks with NTP", name=name, code="timestamp-in-future")
+        return
+    age = Interval(now.lo - created.hi, now.hi - created.lo).at_least(0.0)
+    within(judge, subject, age, most, remedy, name=name, code="backup-too-old")

@@ -1,0 +1,204 @@
+"""Traffic to the Services of workloads during a trial: one open-loop probe each, checked against the trial's objective.
+
+This machine sends requests to a Service's load balancer, or else to its node port on a node that the trial does not
+affect. A Service with neither gets a temporary NodePort copy. So does a Service whose node port routes only to local
+pods, because the trial might not affect those. The cluster's own rules choose the pod, as for any client.
+"""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING, Any, Self
+
+from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, UsageError
+from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.node_ports import address_of, leads_to_all, node_address, node_port
+from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.rules.workloads.service_frontends import PATH, RATE, TIMEOUT
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from contextlib import AbstractContextManager
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.measurement import RunningExperiment
+    from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Workload
+    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
+
+MAX_PARALLEL_STARTS = 8
+"""The number of probes that start concurrently, so that a slow frontend does not delay the others."""
+
+RECOVERY_TIMEOUT = 60.0
+"""Seconds for the frontends to recover after the trial, so that their last outages have an end."""
+
+NO_FRONT = "no Service with an address and a TCP port selects its pods, so it got no requests"
+
+
+class Traffic:
+    """Probes Services from `__enter__` to `__exit__`. ``avoid`` lists the nodes that the trial affects."""
+
+    def __init__(
+        self, cluster: Cluster, fronts: Sequence[ServiceFrontend], demand: TrialThreshold, *, avoid: Sequence[str] = ()
+    ) -> None:
+        self._cluster, self._frontends, self._threshold = cluster, fronts, demand
+        self._avoid = frozenset(avoid)
+        self._stack = ExitStack()
+        self.probes: list[tuple[ServiceFrontend, Probe]] = []
+        self.open: list[tuple[ServiceFrontend, str]] = []
+        """The frontends that are not probed, each with the reason."""
+        self.touched: Collection[str] | None = None
+        """The workloads that the fault affected, or None for all. Other frontends prove nothing and are skipped."""
+
+    def __enter__(self) -> Self:
+        nodes = self._cluster.resource("v1", "Node").list() if self._frontends else []
+        with self._stack as stack:
+            with ThreadPoolExecutor(MAX_PARALLEL_STARTS) as pool:
+                futures = [
+                    (frontend, pool.submit(self._start_probe, frontend, nodes, stack.enter_context(ExitStack())))
+                    for frontend in self._frontends
+                ]
+            for frontend, probe in futures:
+                outcome = probe.result()
+                if isinstance(outcome, str):
+                    self.open.append((frontend, outcome))
+                else:
+                    self.probes.append((frontend, outcome))
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    @property
+    def measurement(self) -> Measurement:
+        """The running probes, as one measurement."""
+        return Measurement(probe for _, probe in self.probes)
+
+    def stop(self) -> None:
+        """Ends the traffic, so that later errors do not count. Idempotent."""
+        self.measurement.halt()
+        self._stack.close()
+
+    @contextmanager
+    def fault(self, name: str) -> Iterator[Callable[[float, float], None]]:
+        """Marks the fault on every probe, and after the block waits until each Service responds steadily. A probe
+        itself reports an outage that never ended.
+
+        Yields a function that sets the injection times. If it is not called, the fault covers the entire block.
+        """
+        with self.measurement.fault(name) as mark:
+            yield mark.injected
+        self.settle()
+
+    @contextmanager
+    def during(self, name: str, experiment: AbstractContextManager[RunningExperiment]) -> Iterator[None]:
+        """Like `fault`, but runs an experiment and takes the injection times from it (see `Measurement.during`)."""
+        with self.measurement.during(name, experiment):
+            yield
+        self.settle()
+
+    def mark(self, name: str, injected: tuple[float, float]) -> None:
+        """Marks a fault by its injection times, without a block."""
+        self.measurement.mark(Fault(name, *injected))
+
+    def settle(self, timeout: float = RECOVERY_TIMEOUT) -> None:
+        """Waits up to ``timeout`` seconds until every Service responds steadily. Starts over if one loses a request
+        meanwhile."""
+        self.measurement.await_steady(timeout)
+
+    def judge(self, judge: Judge) -> None:
+        """Checks each Service after the traffic has stopped."""
+        self.judge_open(judge)
+        for frontend in self._frontends:
+            if not self._is_affected(frontend):
+                judge.skip(frontend, f"no pod of {frontend.workload} was lost, so the fault could not affect its users")
+                continue
+            for reason in fitting(self._threshold.felt, frontend.rate, frontend.timeout)[1]:
+                judge.unsure(frontend, f"{reason} (annotations {RATE} and {TIMEOUT})")
+        for frontend, probe in self.probes:
+            if self._is_affected(frontend) and probe.objective is not None:
+                earlier = len(judge.timelines)
+                probe.judge(judge, frontend)
+                for timeline in judge.timelines[earlier:]:
+                    timeline["workload"] = str(frontend.workload)  # the findings name only the Service
+
+    def judge_unasked(self, judge: Judge, workloads: Iterable[Workload]) -> None:
+        """Reports the affected ``workloads`` that got no requests. If none got any, the result is inconclusive."""
+        if not self._threshold.felt:
+            return
+        served = {str(frontend.workload) for frontend in self._frontends}
+        affected = list(workloads)
+        unserved = [workload for workload in affected if str(workload) not in served]
+        report = judge.skip if len(unserved) < len(affected) else judge.unsure
+        for workload in unserved:
+            report(f"users of {workload}", NO_FRONT)
+
+    def judge_open(self, judge: Judge) -> None:
+        """Reports the reason for each Service that got no requests."""
+        for frontend, reason in self.open:
+            if self._is_affected(frontend):
+                judge.unsure(frontend, reason)
+
+    def _is_affected(self, frontend: ServiceFrontend) -> bool:
+        return self.touched is None or str(frontend.workload) in self.touched
+
+    def _start_probe(self, frontend: ServiceFrontend, nodes: list[dict[str, Any]], stack: ExitStack) -> Probe | str:
+        """Starts the probe of a frontend and measures its baseline, or returns why it cannot be probed. ``stack``
+        deletes the objects created for it."""
+        cluster = self._cluster
+        try:
+            entry = frontend.entry if leads_to_all(frontend.service) else {**frontend.entry, "nodePort": None}
+            address = address_of(cluster, frontend.service, nodes, self._avoid, entry)
+            if address is None:
+                port = stack.enter_context(node_port(cluster, frontend.service, frontend.entry))
+                address = node_address(cluster, nodes, self._avoid, port)
+            if address is None:
+                return f"{frontend} cannot be reached from this machine: no unaffected node has an address"
+            probe = stack.enter_context(
+                availability(
+                    target(frontend.at(*address)),
+                    rate=frontend.rate,
+                    timeout=frontend.timeout,
+                    objective=fitting(self._threshold.felt, frontend.rate, frontend.timeout)[0],
+                    journal=cluster.guard.journal,
+                )
+            )
+        except (ApiError, ImpactRefused) as error:
+            return f"{frontend} is not exposed, and no node port could be created for it: {error.problem}"
+        except (Inconclusive, UsageError) as error:
+            return error.problem
+        if probe.objective is not None:
+            probe.await_baseline()
+        return probe
+
+
+def target(front: ServiceFrontend) -> Target:
+    """Returns the probe target of a frontend. Without a known HTTP path the probe only opens a connection."""
+    if front.scheme != "tcp":
+        return Target(front.url, verify=False, instance=front.instance)
+    return Target(
+        front.url,
+        unseen="only connections were tried, which do not show interrupted requests: set an HTTP path in the "
+        f"annotation {PATH} of the Service, or set a time objective, such as longest <= 5s",
+    )
+
+
+def fitting(felt: str, rate: float, timeout: float) -> tuple[str | None, list[str]]:
+    """Returns the clauses of an objective that a probe with this rate and timeout can evaluate (or None), and for each
+    other clause a message with the rate or timeout that it needs."""
+    kept, unmeasurable = [], []
+    for clause in Objective.parse(felt).clauses if felt else ():
+        try:
+            Objective((clause,)).fit(rate, timeout)
+        except UsageError as error:
+            unmeasurable.append(f"{clause.text} was not evaluated: {error.problem}; remedy: {error.remedy}")
+        else:
+            kept.append(clause.text)
+    return ", ".join(kept) or None, unmeasurable

@@ -1,0 +1,112 @@
+"""The interface of a ledger's store, and a writer that fills one at a fixed rate."""
+
+from __future__ import annotations
+
+import threading
+from typing import TYPE_CHECKING, Protocol
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.faults.probes import sample
+from pytest_k8sha.faults.probes.outage import Outage
+from pytest_k8sha.faults.probes.writes import Outcome, Record
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from types import TracebackType
+    from typing import Self
+
+    from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.outage import Fault
+
+
+class Writer(Protocol):
+    """A store that payloads are written to, each under a number of its own, and read back from."""
+
+    def write(self, seq: int, payload: bytes) -> Outcome:
+        """Returns *ok* only if the store acknowledged the write, *fail* only if it refused it, and otherwise *info*.
+
+        An exception counts as *info*.
+        """
+
+    def read(self) -> list[Record]:
+        """Returns all records, including those of other writers. Raises `K8shaError` if they cannot be read: a missing
+        response does not mean an empty store."""
+
+
+class LedgerWriter:
+    """Writes at a fixed rate from a pool of threads. A write that hangs does not delay others while a thread is free.
+
+    ``rate`` is in writes per second, ``threads`` limits the writes in flight, and ``size`` is the size of each body in
+    bytes. ``missed`` counts the writes skipped because no thread was free, which makes the loss measurement coarser.
+    """
+
+    def __init__(self, ledger: Ledger, store: Writer, *, rate: float = 10.0, threads: int = 8, size: int = 0) -> None:
+        self.ledger, self.store = ledger, store
+        self._period, self._size = 1.0 / rate, size
+        self._stop = threading.Event()
+        self._turn = threading.Lock()
+        self._number = 0
+        self._began = 0.0
+        self._failure: BaseException | None = None
+        self.missed = 0
+        self._threads = [threading.Thread(target=self._work, daemon=True) for _ in range(threads)]
+
+    def __enter__(self) -> Self:
+        self._began = clock.now()
+        for thread in self._threads:
+            thread.start()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        self.stop()
+        if error is None and self._failure is not None:
+            raise Inconclusive(f"the ledger's writer failed: {self._failure}") from self._failure
+
+    def halt(self) -> None:
+        """Starts no more writes. Those in flight continue: see `stop`."""
+        self._stop.set()
+
+    def stop(self, timeout: float = 60.0) -> None:
+        """Stops writing, and waits ``timeout`` seconds for writes in flight. Idempotent.
+
+        Raises `Inconclusive` if a write does not finish: its outcome would arrive after the comparison.
+        """
+        self._stop.set()
+        deadline = clock.Deadline(timeout)
+        for thread in self._threads:
+            thread.join(deadline.left)
+        if any(thread.is_alive() for thread in self._threads):
+            raise Inconclusive(f"a write of the ledger {self.ledger.path} did not end within {timeout:g} s")
+
+    def outage(self, faults: Iterable[Fault]) -> Outage:
+        """Returns the analysis of the writes so far. Writes that were not sent in time count as missed; their times are
+        not known."""
+        samples = self.ledger.samples()
+        began = min((s.sent for s in samples), default=0.0)
+        missed = [sample.Sample(0, began, 0.0, 0.0, sample.Outcome.MISSED)] * self.missed
+        return Outage([*samples, *missed], tuple(faults), began=began)
+
+    def _work(self) -> None:
+        while not self._stop.is_set():
+            with self._turn:  # only one thread at a time waits for the next slot
+                due = self._began + self._number * self._period
+                late = clock.now() - due
+                if late >= self._period:  # every thread was busy: skip the missed slots
+                    self.missed += int(late / self._period)
+                    self._number += int(late / self._period)
+                elif self._stop.wait(max(0.0, -late)):
+                    return
+                self._number += 1
+            try:
+                with self.ledger.write("x" * self._size) as attempt:
+                    attempt.outcome = self._try(attempt.seq, attempt.payload)
+            except BaseException as error:  # noqa: BLE001 - `__exit__` reports it; a thread cannot raise it
+                self._failure = error
+                self._stop.set()
+
+    def _try(self, seq: int, payload: bytes) -> Outcome:
+        try:
+            return self.store.write(seq, payload)
+        except K8shaError:
+            return Outcome.INFO

@@ -1,0 +1,66 @@
+"""Waits for the workloads that a test has applied, before its checks, traffic and faults."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import condition, group_of, value_at
+from pytest_k8sha.clusters.verbs import conditions, wait
+from pytest_k8sha.clusters.verbs.references import ObjectName
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+
+
+def is_workload(obj: Object) -> bool:
+    return obj["kind"] in wait.WITH_PODS and group_of(obj) in {"", "apps"}
+
+
+def is_custom(obj: Object) -> bool:
+    return "." in group_of(obj).removesuffix(".k8s.io")
+
+
+def await_ready(cluster: Cluster, objects: Iterable[Object], timeout: float) -> list[dict[str, str]]:
+    """Waits until each object is ready, gone, or certain not to start. Returns a row for each that is not ready."""
+    deadline, rows = clock.Deadline(timeout), []
+    for obj in objects:
+        try:
+            target = ObjectName.parse(cluster.client, obj, "")
+            wait.Wait(cluster.client, target, _GOAL, uncopied={}, steady=0.0).run(deadline.left)
+        except (WaitFailed, WaitTimeout):
+            name = f"{obj['kind']} {obj['metadata']['namespace']}/{obj['metadata']['name']}"
+            rows.append({"workload": name, "state": _state(cluster, obj)})
+    return rows
+
+
+def _has_started(obj: Object | None) -> tuple[bool, str]:
+    """Like `conditions.readiness`, but does not wait for what will not happen by itself."""
+    if obj is None or obj["metadata"].get("deletionTimestamp") or value_at(obj, "spec.paused"):
+        return True, ""
+    if not is_workload(obj) and not (condition(obj, "Ready") or condition(obj, "Available")):
+        return True, ""
+    ready, state = conditions.readiness(obj)
+    if obj["kind"] == "StatefulSet" and value_at(obj, "spec.updateStrategy.type") == "OnDelete":
+        ready = (value_at(obj, "status.readyReplicas") or 0) == obj["spec"]["replicas"]
+    return ready, state
+
+
+_GOAL = conditions.Goal("is ready", _has_started, ready=True)
+
+
+def _state(cluster: Cluster, obj: Object) -> str:
+    """Gives only counts and reasons, because messages and logs may quote a secret."""
+    if is_workload(obj):
+        with suppress(K8shaError):
+            current = cluster.get(obj)
+            failures = wait.find(cluster.client, current)[0][: wait.SHOWN]
+            return "; ".join(
+                [_has_started(current)[1], *(f"{failure.subject}: {failure.reason}" for failure in failures)]
+            )
+    return "it does not report that it is ready"

@@ -1,0 +1,146 @@
+"""`Cluster.traffic`: requests at a constant rate, from before a change until its last pod has terminated."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.probes.availability import SETTLE
+from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.outage import LEAST, Fault
+from pytest_k8sha.faults.probes.sample import completed
+from pytest_k8sha.faults.probes.summary import summary
+from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.service_tests.service_route import ServiceRoute, await_termination
+from pytest_k8sha.faults.service_tests.users import MeasuredUsers
+from pytest_k8sha.rules.workloads.service_frontends import PATH
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.resilience_verbs import TrafficSpec
+    from pytest_k8sha.faults.probes.availability import Probe
+    from pytest_k8sha.faults.probes.sample import Sample
+    from pytest_k8sha.rules.judge import Judge
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+SUCCESS = tuple(range(200, 300))
+"""Excludes redirects: a proxy or a login page sends one whether or not the service is up."""
+PROPAGATION = 3.0
+"""Seconds for the last endpoint change to reach the nodes' routing rules. No API object reports when it has."""
+RECOVERY = 60.0
+"""The longest time, in seconds, that traffic continues after the block while requests still fail."""
+
+
+@dataclass(frozen=True)
+class _RoutedTarget(Target):
+    """A target whose host name is not resolved; ``route`` provides the addresses."""
+
+    route: Mapping[str, Any] = field(default_factory=dict)
+
+    def describe(self) -> dict[str, Any]:
+        return {**super().describe(), **self.route}
+
+
+class Traffic:
+    """The traffic of one test. ``probe``, ``users`` and ``routes`` are set while it runs."""
+
+    probe: Probe
+    users: MeasuredUsers
+
+    def __init__(self, cluster: Cluster, spec: TrafficSpec) -> None:
+        self._cluster, self._spec = cluster, spec
+        self.routes: list[ServiceRoute] = []
+
+    @contextmanager
+    def running(
+        self, start_probe: Callable[..., Probe], judge: Judge, namespaces: Callable[[], Sequence[str]]
+    ) -> Iterator[MeasuredUsers]:
+        """Runs the traffic during the block. ``judge`` gets the timeline for the report; ``namespaces`` returns the
+        namespaces that the test has used."""
+        spec = self._spec
+        with Measurement() as measurement:
+            target = self._target(measurement)
+            not_ready = [cluster.await_applied() for cluster in (self._cluster, spec.standby) if cluster]
+            subject = f"service/{self.routes[0].name}" if self.routes else target.name
+            probe = self.probe = start_probe(target, rate=spec.rate, timeout=spec.timeout, settle=0)
+            users = self.users = MeasuredUsers(subject, spec.rate)
+            measurement.add_probe(probe)
+            self._await_steady(subject, not_ready)
+            block = Fault("the test's own changes", clock.now())
+            yield users
+            for route in self.routes:
+                route.await_end_of_rollout()
+            for namespace in namespaces():
+                await_termination(self._cluster, namespace)
+            block.end = clock.now()
+            clock.pause(PROPAGATION)
+            marks, probe.faults = probe.faults, [block]
+            measurement.await_recovery(RECOVERY)
+            probe.faults = marks or [block]
+        outage = probe.outage()
+        judge.timelines.append(summary(probe, outage, subject))
+        users.conclude(outage, "; ".join(route.problem for route in self.routes if route.problem))
+
+    def _target(self, stack: ExitStack) -> Target:
+        spec, target = self._spec, self._spec.target
+        ca = Path(spec.ca) if spec.ca else None
+        options: dict[str, Any] = {"headers": spec.headers, "status": SUCCESS, "expect": spec.expect, "ca": ca}
+        if isinstance(target, Target) or (isinstance(target, str) and "://" in target):
+            service_only = ["path", "port", "host", "namespace", "standby", "tunnel"]
+            service_only += ["headers", "expect", "ca"] if isinstance(target, Target) else []
+            if ignored := [name for name in service_only if getattr(spec, name)]:
+                raise UsageError("these arguments apply to a Service only", value=", ".join(ignored))
+            return target if isinstance(target, Target) else Target(target, **options)
+        if spec.standby is self._cluster:
+            raise UsageError("the standby must be another cluster", value=self._cluster.name)
+        route = self._route(stack, self._cluster)
+        if spec.standby:
+            route["standby"] = self._route(stack, spec.standby)
+        primary = self.routes[0]
+        path = spec.path or (primary.service["metadata"].get("annotations") or {}).get(PATH, "")
+        host = spec.host or f"{primary.name}.{primary.namespace}.svc"
+        scheme = "https" if ca or primary.entry["port"] == 443 else "http"
+        return _RoutedTarget(f"{scheme}://{host}/{path.lstrip('/')}", route=route, **options)
+
+    def _route(self, stack: ExitStack, cluster: Cluster) -> dict[str, Any]:
+        spec = self._spec
+        cluster.require_real_pods("traffic")
+        route = ServiceRoute(cluster, cluster.get(spec.target, spec.namespace), spec.port)
+        route.await_workloads()
+        host, port = stack.enter_context(route.opened(tunnel=spec.tunnel))
+        self.routes.append(route)
+        return {"addresses": [host], "port": port, "cluster": cluster.name, "rotate_ports": True}
+
+    def _await_steady(self, subject: str, not_ready: Sequence[str]) -> None:
+        """Waits for one error-free second, and measures from its start: nodes learn of new pods and ports with a
+        delay."""
+        probe, count = self.probe, max(LEAST, round(self._spec.rate))
+
+        def latest() -> list[Sample]:
+            return completed(probe.samples(), first=0)[-count:]
+
+        def problem(samples: list[Sample]) -> str:
+            failures = [f"{sample.outcome} {sample.detail}".strip() for sample in samples if not sample.ok]
+            if failures:
+                return f"{len(failures)} of the last {len(samples)} requests failed ({failures[-1]})"
+            if self._spec.standby and any(sample.instance != self._cluster.name for sample in samples):
+                return "the standby is already serving requests"
+            return "" if len(samples) == count else f"only {len(samples)} requests were sent"
+
+        probe.began = 0.0
+        try:
+            steady = eventually(latest, timeout=SETTLE, accept=lambda samples: not problem(samples), describe=problem)
+        except WaitTimeout as error:
+            raise Inconclusive(
+                "\n".join([f"{subject} does not answer steadily before any change: {error.last}", *not_ready]).strip(),
+                remedy=self.routes[0].explain_silence() if self.routes else "make it answer with a status of 2xx",
+            ) from None
+        probe.began = steady[0].sent

@@ -1,1 +1,0 @@
-"""Lint rules for what runs in containers: scripts, probes, backup jobs, database servers and storage settings."""

@@ -1,0 +1,110 @@
+"""The files of an evidence pack, as a ``.tar.gz`` with one folder or as that folder. Reading extracts nothing."""
+
+from __future__ import annotations
+
+import io
+import lzma
+import tarfile
+import zlib
+from hashlib import sha256
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import clock, limits
+from pytest_k8sha.core import files as _files
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.safety.archives import Archive, unpacked_too_large
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+SUMS, SIGNATURE, TIMESTAMP = "SHA256SUMS", "SHA256SUMS.sig", "SHA256SUMS.sig.tsr"
+ENVELOPE, PUBLIC_KEY = "statement.dsse.json", "public-key.pem"
+MAX_BYTES = limits.EVIDENCE_SIZE
+"""The maximum total size of the unpacked files."""
+
+
+class Damaged(UsageError):
+    """The archive cannot be read, or has an entry that a pack never has."""
+
+    exit_code = 1
+
+
+def digests(files: Mapping[str, bytes]) -> dict[str, str]:
+    return {name: sha256(content).hexdigest() for name, content in sorted(files.items())}
+
+
+def safe_name(name: str) -> bool:
+    """Whether a path stays inside its folder, and `sha256sum` lists it without escapes."""
+    return name.isprintable() and "\\" not in name and not {"", ".", ".."}.intersection(name.split("/"))
+
+
+def is_pack(path: Path) -> bool:
+    if path.is_dir():
+        return any((path / name).exists() for name in (SUMS, SIGNATURE, ENVELOPE))
+    return path.name.lower().endswith((".tar.gz", ".tgz", ".tar"))
+
+
+def write(files: Mapping[str, bytes], path: Path) -> None:
+    """Writes the archive atomically; its folder has the archive's name. Raises `EnvironmentFailure`."""
+    folder = path.name.removesuffix(".tar.gz")
+    if sum(map(len, files.values())) > MAX_BYTES:
+        raise UsageError(
+            f"the files of the pack exceed {limits.size_text(MAX_BYTES)}", remedy="pack the records one by one"
+        )
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with (
+            _files.replacing(path, mode=0o644) as part,
+            part.open("wb") as file,
+            tarfile.open(path.name, "w:gz", file, compresslevel=6) as tar,
+        ):
+            for name, content in sorted(files.items()):
+                member = tarfile.TarInfo(f"{folder}/{name}")
+                member.size, member.mtime = len(content), int(clock.epoch())
+                tar.addfile(member, io.BytesIO(content))
+    except OSError as error:
+        raise EnvironmentFailure(f"the pack cannot be written: {error.strerror}", value=str(path)) from error
+
+
+def read(path: Path) -> dict[str, bytes]:
+    """Returns the files by their paths inside the pack's folder. Raises `UsageError`."""
+    if not path.exists():
+        raise UsageError("there is no such pack", value=str(path))
+    try:
+        return _read_folder(path) if path.is_dir() else _read_tar(path)
+    except (OSError, EOFError, tarfile.TarError, zlib.error, lzma.LZMAError) as error:
+        raise Damaged(f"the pack cannot be read ({str(error).splitlines()[0]})", value=str(path)) from error
+
+
+def _read_folder(folder: Path) -> dict[str, bytes]:
+    paths = sorted(folder.rglob("*"))
+    if sum(path.lstat().st_size for path in paths if path.is_file()) > MAX_BYTES:
+        raise limits.LimitExceeded(folder, unpacked_too_large(MAX_BYTES))
+    files = {}
+    for path in paths:
+        if path.is_symlink() or not (path.is_file() or path.is_dir()):
+            raise Damaged("the pack has an entry that is not a regular file", value=str(path))
+        if path.is_file():
+            files[path.relative_to(folder).as_posix()] = path.read_bytes()
+    return files
+
+
+def _read_tar(path: Path) -> dict[str, bytes]:
+    files: dict[str, bytes] = {}
+    folders = set()
+    with path.open("rb") as raw, (pack := Archive(raw, path, MAX_BYTES)).tar(ignore_zeros=True) as tar:
+        for member in tar:
+            if member.isdir():
+                continue
+            folder, _, name = member.name.partition("/")
+            folders.add(folder)
+            pack.declare(member.size)
+            if not member.isfile() or not (file := tar.extractfile(member)):
+                raise Damaged("the pack has an entry that is not a regular file", value=member.name)
+            if not name or not safe_name(member.name) or len(folders) > 1:
+                raise Damaged("the pack has a file outside its folder", value=member.name)
+            if name in files:
+                raise Damaged("the pack has a file twice", value=member.name)
+            files[name] = file.read()
+    return files

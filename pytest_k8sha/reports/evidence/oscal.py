@@ -1,0 +1,256 @@
+"""An OSCAL assessment plan and its results, from a drill or a run.
+
+Each objective and check is a local objective of the plan, and an observation. Only one that passed or failed is also a
+finding. No finding targets a control: whether a control is satisfied is for the assessor to say.
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+
+from pytest_k8sha import __version__
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import labels
+from pytest_k8sha.reports.drill import DrillReport
+from pytest_k8sha.reports.evidence.oscal_integrity import NAMESPACE, PLAN, RESULTS, STATES, VERSION, problems
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.reports.controls import ControlMapping
+    from pytest_k8sha.reports.model import ReportModel
+
+
+_UNMAPPED = "k8sha:unmapped"
+_Json = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class _Assessed:
+    """The drill as a whole, one of its objectives, or the result of a check."""
+
+    title: str
+    description: str
+    verdict: Verdict
+    time: str
+    controls: tuple[str, ...]
+    properties: dict[str, object]
+    method: str = "TEST"
+
+
+def documents(
+    model: ReportModel, drill: DrillResult | None, mapping: ControlMapping, digests: Mapping[str, str]
+) -> dict[str, _Json]:
+    """Returns both documents by file name. ``digests`` has the SHA-256 of each evidence file of the pack."""
+    assessment = _Assessment(model, drill, mapping, digests)
+    plan, results = _pruned(assessment.plan()), _pruned(assessment.results())
+    if mistakes := problems(plan, results, digests):
+        raise K8shaError(f"this is a bug in k8sha: the OSCAL documents are inconsistent: {'; '.join(mistakes[:5])}")
+    return {PLAN: plan, RESULTS: results}
+
+
+def control_id(control: str) -> str:
+    """Converts ``NIST-800-53r5:CP-4(1)`` to ``cp-4.1``, as in NIST's catalog, and ``SOC2:A1.3`` to ``soc2_a1.3``."""
+    token = control.removeprefix("NIST-800-53r5:").lower().replace("(", ".").replace(")", "")
+    return re.sub(r"[^a-z0-9.-]|^(?=[0-9.-])", "_", token)
+
+
+def _assessed(model: ReportModel, drill: DrillResult | None, mapping: ControlMapping) -> Iterator[_Assessed]:
+    results = model.results
+    if drill:
+        report = DrillReport(drill)
+        results, time = report.checks, (drill.ended or drill.started).isoformat()
+        controls = tuple(control.id for control in mapping.of(drill)) or (_UNMAPPED,)
+        summary = " ".join([f"{report.headline}.", *report.warnings, drill.end.reason])
+        method = "INTERVIEW" if drill.plan.type == "tabletop" else "TEST"
+        facts: dict[str, object] = {"drill": drill.id, "status": drill.end.status, "clusters": report.clusters}
+        yield _Assessed(f"Drill {drill.plan.name}", summary, drill.verdict, time, controls, facts, method)
+        for objective in drill.objectives.values():
+            title = f"{report.label(objective)} {report.target(objective)}"
+            figures = objective.model_dump(include={"limit", "lo", "hi", "unit"})
+            description = f"{report.measured(objective)}. {objective.method}"
+            yield _Assessed(title, description, objective.verdict, time, controls, figures)
+    for result in results:
+        detail = "" if result.verdict is Verdict.PASSED else ": ".join(filter(None, labels.first_seen(result)))
+        cluster = f"a copy of {result.cluster or 'the fleet'}" if result.on_copy else result.cluster
+        description = f"{result.verdict} on {cluster or 'no specific cluster'}. {detail}"
+        title = f"{result.title} (on a copy)" if result.on_copy else result.title
+        facts = {"check": result.name, "cluster": result.cluster, "severity": result.severity}
+        facts["on-copy"] = "true" if result.on_copy else None
+        yield _Assessed(title, description, result.verdict, result.started, result.controls or (_UNMAPPED,), facts)
+
+
+class _Assessment:
+    def __init__(
+        self, model: ReportModel, drill: DrillResult | None, mapping: ControlMapping, digests: Mapping[str, str]
+    ) -> None:
+        self.model, self.drill, self.mapping, self.digests = model, drill, mapping, digests
+        self.items = {f"k8sha-{n}_obj": item for n, item in enumerate(_assessed(model, drill, mapping), start=1)}
+        self.controls = sorted({control for item in self.items.values() for control in item.controls}) or [_UNMAPPED]
+        self.title = f"Drill {drill.plan.name}" if drill else f"Run {labels.listed([run.id for run in model.runs])}"
+
+    def _uuid(self, *names: object) -> str:
+        """Returns a UUID derived from the record, so that importing two packs of it does not duplicate observations."""
+        heads = [digest.head for digest in self.model.digests]
+        return str(uuid.uuid5(uuid.NAMESPACE_URL, "/".join([NAMESPACE, *heads, *map(str, names)])))
+
+    def _header(self, kind: str) -> _Json:
+        people = self.drill.plan.people.model_dump(exclude={"participants", "owner"}) if self.drill else {}
+        roles = {role: " ".join(name.split()) for role, name in people.items() if name.strip()}
+        metadata = {
+            "title": _markup(f"{self.title}: {kind}"),
+            "last-modified": clock.wall().isoformat(timespec="seconds"),
+            "version": "1",
+            "oscal-version": VERSION,
+            "props": _props({"generator": f"pytest-k8sha {__version__}"}),
+            "roles": [{"id": role, "title": role.capitalize()} for role in roles],
+            "parties": [
+                {"uuid": self._uuid("party", name), "type": "person", "name": name}
+                for name in dict.fromkeys(roles.values())
+            ],
+            "responsible-parties": [
+                {"role-id": role, "party-uuids": [self._uuid("party", name)]} for role, name in roles.items()
+            ],
+        }
+        return {"uuid": str(uuid.uuid4()), "metadata": metadata}
+
+    def _reviewed_controls(self) -> _Json:
+        frameworks: dict[str, list[_Json]] = {}
+        for control in self.controls:
+            frameworks.setdefault(control.partition(":")[0], []).append({"control-id": control_id(control)})
+        of_checks = "Each check declares its own controls, which a compliance owner has to confirm."
+        return {
+            "description": _markup(f"{self.mapping.confirmation if self.drill else ''} {of_checks}"),
+            "control-selections": [
+                {"description": _markup(self.mapping.frameworks.get(name, name)), "include-controls": controls}
+                for name, controls in frameworks.items()
+            ],
+        }
+
+    def plan(self) -> _Json:
+        objectives = [
+            {
+                "control-id": control_id(min(item.controls, key=lambda name: not name.startswith("NIST-800-53"))),
+                "props": [prop for control in item.controls for prop in _props({"control": control})],
+                "parts": [{"id": name, "name": "assessment-objective", "prose": _markup(item.title)}],
+            }
+            for name, item in self.items.items()
+        ]
+        ssp = self.mapping.system_security_plan
+        placeholder = {"uuid": self._uuid("ssp"), "description": "No system security plan was named."}
+        plan = {
+            **self._header("assessment plan"),
+            "import-ssp": {"href": str(ssp or f"#{placeholder['uuid']}")},
+            "local-definitions": {"objectives-and-methods": objectives},
+            "reviewed-controls": self._reviewed_controls(),
+            "back-matter": {"resources": [] if ssp else [placeholder]},
+        }
+        if self.drill:
+            terms = {
+                "assessment-inclusions": self.drill.plan.scope,
+                "assessment-exclusions": self.drill.plan.exclusions,
+            }
+            parts = [{"name": name, "prose": _markup("; ".join(texts))} for name, texts in terms.items() if texts]
+            plan["terms-and-conditions"] = {"parts": parts}
+            plan["tasks"] = [
+                {"uuid": self._uuid("task", step.id), "type": "action", "title": _markup(step.name)}
+                | {"props": _props({"kind": step.kind, "phase": step.phase, "target-seconds": step.target})}
+                for step in self.drill.steps.values()
+            ]
+        return {"assessment-plan": plan}
+
+    def results(self) -> _Json:
+        runs = [run for run in self.model.runs if run.started]
+        description = self.drill.plan.scenario if self.drill else labels.headline(self.model).text
+        result = {
+            "uuid": self._uuid("result"),
+            "title": _markup(self.title),
+            "description": _markup(description or self.title),
+            "start": min(run.started for run in runs),
+            "end": max(run.ended for run in runs) or None,
+            "reviewed-controls": self._reviewed_controls(),
+            "assessment-log": {"entries": list(self._log())},
+            "observations": [self._observation(name, item) for name, item in self.items.items()],
+            "risks": list(self._risks()),
+            "findings": [self._finding(name, item) for name, item in self.items.items() if item.verdict in STATES],
+        }
+        resources = [
+            {"uuid": self._uuid("file", name), "title": _markup(name)}
+            | {"rlinks": [{"href": quote(name), "hashes": [{"algorithm": "SHA-256", "value": digest}]}]}
+            for name, digest in self.digests.items()
+        ]
+        content = {"import-ap": {"href": PLAN}, "results": [result], "back-matter": {"resources": resources}}
+        return {"assessment-results": self._header("assessment results") | content}
+
+    def _observation(self, name: str, item: _Assessed) -> _Json:
+        return {
+            "uuid": self._uuid("observation", name),
+            "title": _markup(item.title),
+            "description": _markup(item.description),
+            "props": _props({"verdict": item.verdict, **item.properties}),
+            "methods": [item.method],
+            "relevant-evidence": [
+                {"href": f"#{self._uuid('file', d.path.name)}", "description": f"{d.length} lines, head {d.head}"}
+                for d in self.model.digests
+            ],
+            "collected": item.time,
+        }
+
+    def _finding(self, name: str, item: _Assessed) -> _Json:
+        return {
+            "uuid": self._uuid("finding", name),
+            "title": _markup(item.title),
+            "description": _markup(item.description),
+            "target": {"type": "objective-id", "target-id": name, "status": {"state": STATES[item.verdict]}},
+            "related-observations": [{"observation-uuid": self._uuid("observation", name)}],
+        }
+
+    def _log(self) -> Iterator[_Json]:
+        for step in self.drill.steps.values() if self.drill else ():
+            if step.started:
+                yield {
+                    "uuid": self._uuid("log", step.id),
+                    "title": _markup(step.name),
+                    "description": _markup(step.summary),
+                    "start": step.started.isoformat(),
+                    "props": _props({"verdict": step.verdict, "seconds": step.duration}),
+                    "related-tasks": [{"task-uuid": self._uuid("task", step.id)}],
+                }
+
+    def _risks(self) -> Iterator[_Json]:
+        for number, finding in enumerate(self.drill.end.findings if self.drill else ()):
+            yield {
+                "uuid": self._uuid("risk", number),
+                "title": _markup(finding.subject),
+                "description": _markup(finding.text),
+                "statement": _markup(finding.text),
+                "props": _props({"severity": finding.severity, "owner": finding.owner, "remedy": finding.remedy}),
+                "status": "open",
+                "deadline": f"{finding.due}T23:59:59+00:00" if finding.due else None,
+            }
+
+
+def _markup(text: str) -> str:
+    """Escapes plain text as one line of Markdown, the format of OSCAL titles and descriptions."""
+    return re.sub(r"[\\`*_~^\[\]<>{}&#]", r"\\\g<0>", " ".join(text.split())) or "not stated"
+
+
+def _props(values: Mapping[str, object]) -> list[_Json]:
+    texts = {name: " ".join(str(value).split()) for name, value in values.items() if value is not None}
+    return [{"name": name, "ns": NAMESPACE, "value": text} for name, text in texts.items() if text]
+
+
+def _pruned(value: Any) -> Any:
+    """Removes empty members, because OSCAL allows neither null nor empty lists."""
+    if isinstance(value, list):
+        return [_pruned(item) for item in value]
+    if isinstance(value, dict):
+        return {key: member for key, item in value.items() if (member := _pruned(item))}
+    return value

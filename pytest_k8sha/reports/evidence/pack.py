@@ -1,0 +1,151 @@
+"""Creates an evidence pack.
+
+The Statement names the records, attachments, reports and OSCAL documents. ``SHA256SUMS`` lists these and the envelope,
+and has a detached signature by the same key, so that verifying needs no JSON parser. The time stamp is on that
+signature.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha import __version__, reports
+from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.reports import controls, copies, html, labels, pdf
+from pytest_k8sha.reports import drill as drill_report
+from pytest_k8sha.reports.evidence import archive, oscal, sources, timestamp
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.reports.evidence.signing import PublicKey, SigningKey
+    from pytest_k8sha.reports.model import ReportModel
+
+_INSTRUCTIONS = """\
+How to verify this evidence
+
+Type the indented commands in this folder. They need sha256sum and OpenSSL 3.
+
+1. The signer. Compare this fingerprint with the one that the signer gave you
+   separately from this pack. If they differ, the other steps prove nothing.
+
+    openssl pkey -pubin -in public-key.pem -outform DER | sha256sum
+
+2. The list of files was signed with that key.
+
+    {verify}
+
+3. Each file is as it was signed. A file that SHA256SUMS does not list is not
+   part of the evidence.
+
+    sha256sum --check --strict SHA256SUMS
+{timestamp}
+Then read the report. The head and length that it names are "hash" and "seq"
+plus 1 of the record's last line.
+
+With pytest-k8sha, `k8sha verify . --key SIGNER.pem` does all of this, and also
+checks the hash chain and the in-toto Statement in statement.dsse.json.
+"""
+_TIMESTAMP = r"""
+4. The signature existed at the time that the last command prints.
+   ../tsa-ca.pem is the authority's root certificate: get it from the authority.
+   -attime checks the authority's certificate as of the time stamp, because it
+   may have expired since. The second form of date is for macOS.
+
+    stamp=$(openssl ts -reply -in SHA256SUMS.sig.tsr -text | sed -n 's/\.[0-9]*//; s/^Time stamp: //p')
+    at=$(date -u -d "$stamp" +%s 2> /dev/null || date -u -j -f '%b %e %T %Y GMT' "$stamp" +%s)
+    openssl ts -verify -data SHA256SUMS.sig -in SHA256SUMS.sig.tsr -CAfile ../tsa-ca.pem -attime "$at"
+    openssl ts -reply -in SHA256SUMS.sig.tsr -text
+"""
+
+
+@dataclass(frozen=True)
+class Pack:
+    """A pack that was written, with the predicate of its Statement."""
+
+    path: Path
+    files: list[str]
+    predicate: dict[str, Any]
+
+
+def make(
+    source: Path,
+    out: Path,
+    key: SigningKey,
+    *,
+    mapping: controls.ControlMapping | None = None,
+    withhold: Sequence[str] | None = None,
+    with_pdf: bool = True,
+    tsa: str | None = None,
+) -> Pack:
+    """Writes the pack of a drill or run to ``out``. On `UsageError` or `EnvironmentFailure`, nothing is written."""
+    if not out.name.endswith(".tar.gz") or not archive.safe_name(out.name.removesuffix(".tar.gz")):
+        raise UsageError("a pack is named NAME.tar.gz", value=str(out))
+    if out.exists():
+        raise UsageError("the pack already exists", value=str(out), remedy="remove it, or name another file with -o")
+    if tsa is not None:
+        http_request.checked(tsa)
+    mapping = mapping or controls.load()
+    inputs = sources.collect(source, withhold=withhold)
+    if inputs.pseudonyms:
+        owner, origin = mapping.confirmed_by and "A compliance owner", inputs.pseudonyms.text(mapping.origin)
+        mapping = mapping.model_copy(update={"confirmed_by": owner, "origin": origin, "system_security_plan": None})
+    with sources.on_disk(inputs.records) as paths:
+        drill, model = drill_report.load(paths), reports.load(paths)
+
+    notes = [f"{name} is not in the evidence pack: {reason}." for name, reason in inputs.omitted.items()]
+    page = drill_report.render(drill, mapping=mapping, notes=notes) if drill else html.render(model)
+    files = {**inputs.records, **inputs.attachments, "report.html": page.encode()}
+    if with_pdf:
+        files["report.pdf"] = pdf.render(page if drill else html.render_summary(model))
+    for name, document in oscal.documents(model, drill, mapping, archive.digests(files)).items():
+        files[name] = json.dumps(document, indent=1, ensure_ascii=False).encode()
+    files[archive.PUBLIC_KEY] = key.public.pem
+    files["VERIFY.txt"] = _instructions(key.public, stamped=bool(tsa)).encode()
+
+    predicate = {
+        **_outcome(model, drill),
+        "records": [{"name": d.path.name, "head": d.head, "length": d.length} for d in model.digests],
+        "omitted": inputs.omitted,
+        "withheld": dict(inputs.pseudonyms.counts) if inputs.pseudonyms else None,
+        "timestamped": bool(tsa),
+        "packedAt": clock.wall().isoformat(timespec="seconds"),
+        "packedWith": f"pytest-k8sha {__version__}",
+    }
+    files[archive.ENVELOPE] = key.attest(archive.digests(files), predicate)
+    files[archive.SUMS] = "".join(f"{digest}  {name}\n" for name, digest in archive.digests(files).items()).encode()
+    files[archive.SIGNATURE] = key.sign(files[archive.SUMS])
+    if tsa:
+        files[archive.TIMESTAMP] = timestamp.request(tsa, files[archive.SIGNATURE])
+    archive.write(files, out)
+    return Pack(out, sorted(files), predicate)
+
+
+def _instructions(key: PublicKey, *, stamped: bool) -> str:
+    command = key.openssl_command(archive.SIGNATURE, archive.SUMS)
+    return _INSTRUCTIONS.format(verify=command, timestamp=_TIMESTAMP if stamped else "")
+
+
+def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:
+    if drill is None:
+        headline = labels.headline(model)
+        summary = f"{headline.text}. {copies.notice(model)}".strip()
+        return {"verdict": str(headline.tone), "summary": summary, "runs": [run.id for run in model.runs]}
+    report = drill_report.DrillReport(drill)
+    title = f"Drill {drill.plan.name} of {html.when(drill.started.isoformat())}."
+    return {
+        "verdict": str(drill.verdict),
+        "summary": " ".join([title, f"{report.headline}.", *report.warnings]),
+        "drill": {
+            "id": drill.id,
+            "status": drill.end.status,
+            "started": drill.started.isoformat(),
+            **drill.plan.model_dump(mode="json", include={"name", "type", "service", "digest", "people"}),
+            "objectives": [objective.model_dump(mode="json") for objective in drill.objectives.values()],
+        },
+    }

@@ -1,0 +1,119 @@
+"""The sources of a pack in the folder of a run: the verified records, and the attachments that they name."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from hashlib import sha256
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import limits, temporary
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.reports import drill as drill_report
+from pytest_k8sha.reports.evidence import archive
+from pytest_k8sha.reports.evidence.withholding import Pseudonyms
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+
+@dataclass
+class Sources:
+    """Files by their names in the pack. ``omitted`` has the reason for each attachment that is not among them."""
+
+    records: dict[str, bytes] = field(default_factory=dict)
+    attachments: dict[str, bytes] = field(default_factory=dict)
+    omitted: dict[str, str] = field(default_factory=dict)
+    pseudonyms: Pseudonyms | None = None
+
+
+def newer_format(verification: hash_chain.Verification) -> str:
+    """Returns why this release cannot interpret all of a record. Empty if it can."""
+    if verification.drill_version > drill_record.VERSION:
+        detail = f"its drill has format {verification.drill_version}, and this release reads {drill_record.VERSION}"
+    elif verification.unknown_kinds:
+        detail = f"it has lines of the kind {', '.join(map(repr, verification.unknown_kinds))}"
+    else:
+        return ""
+    return f"a newer release of pytest-k8sha wrote the record: {detail}"
+
+
+def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
+    """Reads a record, or the folder of one. With ``withhold``, names, addresses and these texts become pseudonyms.
+
+    Raises `UsageError` for a record that is damaged, still written or too new, and for an attachment that was changed.
+    """
+    paths, sources = hash_chain.files(source), Sources()
+    for path in paths:
+        _check(path)
+        usual = path.match("record*.jsonl") and archive.safe_name(path.name)
+        sources.records[path.name if usual else "record.jsonl"] = limits.read_bytes(path, limits.EVIDENCE_SIZE)
+    if not any(b"\n" in content for content in sources.records.values()):
+        raise UsageError("the record is empty", value=str(source))
+    drill = drill_report.load(paths)
+    attachments = drill.end.attachments if drill else ()
+    for attachment in attachments:
+        content = _attachment(paths[0].parent, attachment)
+        if reason := _reason_to_omit(content):
+            sources.omitted[attachment.path] = reason
+        else:
+            sources.attachments[f"attachments/{attachment.path}"] = content
+    if withhold is None:
+        return sources
+    records = [hash_chain.read(path) for path in paths]
+    pseudonyms = Pseudonyms(records, withhold, (content.decode() for content in sources.attachments.values()))
+    copy = Sources(pseudonyms=pseudonyms)
+    digests = {attachment.sha256: ("withheld", attachment.size) for attachment in attachments}
+    if drill and drill.plan.digest:
+        digests.setdefault(drill.plan.digest, ("withheld", 0))
+    for name, original in sources.attachments.items():
+        content = pseudonyms.text(original.decode()).encode()
+        copy.attachments[f"attachments/{pseudonyms.text(name.partition('/')[2])}"] = content
+        digests[sha256(original).hexdigest()] = (sha256(content).hexdigest(), len(content))
+    copy.omitted = {pseudonyms.text(name): reason for name, reason in sources.omitted.items()}
+    copy.records = {name: pseudonyms.record(r, digests) for name, r in zip(sources.records, records, strict=True)}
+    return copy
+
+
+@contextmanager
+def on_disk(records: Mapping[str, bytes]) -> Iterator[list[Path]]:
+    """Yields the records as temporary files, for readers that need paths."""
+    with temporary.folder() as folder:
+        paths = [Path(folder, Path(name).name) for name in records]
+        for path, content in zip(paths, records.values(), strict=True):
+            path.write_bytes(content)
+        yield paths
+
+
+def _check(path: Path) -> None:
+    verification = hash_chain.verify(path)
+    hash_chain.refuse_busy(path)
+    for problem in verification.problems:
+        if problem.kind != "cut":
+            raise UsageError(f"{path} was changed after it was written: {problem}", remedy="use an unchanged copy")
+    if reason := newer_format(verification):
+        raise UsageError(f"{path}: {reason}", remedy="upgrade pytest-k8sha")
+
+
+def _attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
+    path, remedy = folder / attachment.path, "restore the folder as the drill left it"
+    if not archive.safe_name(attachment.path) or not path.resolve().is_relative_to(folder.resolve()):
+        raise UsageError("an attachment is outside the folder of the record", value=attachment.path, remedy=remedy)
+    try:
+        content = limits.read_bytes(path, limits.EVIDENCE_SIZE)
+    except OSError as error:
+        raise UsageError(f"an attachment cannot be read: {error.strerror}", value=str(path), remedy=remedy) from error
+    if sha256(content).hexdigest() != attachment.sha256:
+        raise UsageError("an attachment was changed after the drill", value=str(path), remedy=remedy)
+    return content
+
+
+def _reason_to_omit(content: bytes) -> str:
+    text = content.decode("utf-8", "replace")
+    if "\0" in text or text.encode() != content:
+        return "it is not UTF-8 text, and cannot be searched for secrets"
+    return "it holds what looks like a credential" if Redactor().text(text) != text else ""

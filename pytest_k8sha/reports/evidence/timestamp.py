@@ -1,0 +1,72 @@
+"""Time stamps by RFC 3161. The authority receives a digest and a nonce, and nothing else."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+from cryptography import x509
+from rfc3161_client import (
+    HashAlgorithm,
+    TimestampRequestBuilder,
+    VerificationError,
+    VerifierBuilder,
+    decode_timestamp_response,
+)
+
+from pytest_k8sha.core import http_request, limits
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.reports.evidence.der import with_sorted_sets
+
+if TYPE_CHECKING:
+    from datetime import datetime
+    from pathlib import Path
+
+TIMEOUT = 30.0
+_GRANTED = 0
+
+
+def request(url: str, content: bytes) -> bytes:
+    """Requests a TimeStampResp for ``content``. Raises `EnvironmentFailure` unless the response matches the request."""
+    query = TimestampRequestBuilder().data(content).hash_algorithm(HashAlgorithm.SHA256).build()
+    headers = {"Content-Type": "application/timestamp-query"}
+    try:
+        reply = http_request.ask("POST", url, query.as_bytes(), timeout=TIMEOUT, headers=headers)
+        if reply.status != 200:
+            raise ValueError(f"HTTP {reply.status}")
+        response = decode_timestamp_response(with_sorted_sets(reply.body))
+        if response.status != _GRANTED:
+            raise ValueError(f"refused with status {response.status}: {' '.join(response.status_string)}")
+        token = response.tst_info
+        if token.nonce != query.nonce or token.message_imprint.message != sha256(content).digest():
+            raise ValueError("its response is for another request")
+    except (*http_request.FAILURES, ValueError) as error:
+        raise EnvironmentFailure(
+            f"the authority {urlsplit(url).hostname} returned no time stamp ({error}); no pack was written",
+            remedy="check the URL of --tsa, or pack without it",
+        ) from error
+    return reply.body
+
+
+def load_roots(path: Path) -> list[x509.Certificate]:
+    """Returns the certificates in a PEM file. Raises `UsageError`."""
+    try:
+        return x509.load_pem_x509_certificates(limits.read_bytes(path))
+    except (OSError, ValueError) as error:
+        remedy = "give the root certificate of the time stamp authority, in PEM form"
+        raise UsageError("no certificate can be read from the file", value=str(path), remedy=remedy) from error
+
+
+def verify(reply: bytes, content: bytes, roots: list[x509.Certificate]) -> datetime:
+    """Returns when ``content`` existed, as attested by an authority that chains to one of the ``roots``. Raises
+    `ValueError` with the reason."""
+    response = decode_timestamp_response(with_sorted_sets(reply))
+    if response.status != _GRANTED:
+        raise ValueError("the authority rejected the request")
+    try:
+        VerifierBuilder(roots=roots).build().verify_message(response, content)
+    except VerificationError as error:
+        raise ValueError(str(error)) from error
+    time: datetime = response.tst_info.gen_time
+    return time

@@ -1,0 +1,154 @@
+"""Compares a nightly run with the findings of earlier runs.
+
+A finding stays in the baseline until its subject is checked again. So after a night on which a cluster was down, its
+findings are not reported as new.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Annotated
+
+from pydantic import BaseModel, Field, ValidationError
+
+from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import copies
+from pytest_k8sha.reports.compare import by_key, continued, coverage_of
+from pytest_k8sha.reports.findings import Offender, match, offenders
+from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.threshold import is_open, unproved
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from pytest_k8sha.reports.model import ReportModel, Result
+    from pytest_k8sha.reports.nightly.store import Store
+
+KEY = "baseline.json"
+_WITHOUT_FIXES = {"clusters": {"__all__": {"findings": {"__all__": {"fix"}}}}}
+"""A patch is valid only for the state that its run saw, and the record has it."""
+NIGHT = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
+NightName = Annotated[str, Field(pattern=NIGHT)]
+"""The name of a nightly run. It is restricted because it names a folder that is eventually deleted."""
+
+
+class ClusterBaseline(BaseModel):
+    """``night`` is the last one with a complete record, and ``results`` how many that has. ``overflow`` counts the
+    findings of checks that have more than a record keeps."""
+
+    uid: str = ""
+    version: str = ""
+    night: NightName | None = None
+    results: int = 0
+    findings: list[Offender] = []
+    accepted: list[Offender] = []
+    """The accepted findings about connections. Closing a port can merge one of them with one of ``findings``."""
+    unjudged: list[str] = []
+    overflow: dict[str, int] = {}
+    problem_ids: dict[str, str] = {}
+    """The id of each finding's problem, by the id of the finding."""
+
+
+class Baseline(BaseModel):
+    """``nights`` are those in the store, the oldest first."""
+
+    nights: list[NightName] = []
+    clusters: dict[str, ClusterBaseline] = {}
+
+    @classmethod
+    def load(cls, store: Store) -> Baseline:
+        """Reads the baseline, which is empty before the first run. Raises `EnvironmentFailure`."""
+        content = store.get(KEY)
+        try:
+            return cls() if content is None else cls.model_validate_json(content)
+        except ValidationError as error:
+            problem = f"{store.location}/{KEY} is damaged: {error.errors()[0]['msg']}"
+            raise EnvironmentFailure(
+                problem, remedy="delete it; the next run then reports every finding as new"
+            ) from error
+
+    def save(self, store: Store) -> None:
+        store.put(KEY, self.model_dump_json(exclude=_WITHOUT_FIXES).encode())
+
+    def of(self, cluster: str) -> ClusterBaseline:
+        return self.clusters.get(cluster) or ClusterBaseline()
+
+
+@dataclass
+class Changes:
+    """The changes on one cluster in one run. ``baseline`` is what the next run is compared with."""
+
+    baseline: ClusterBaseline
+    new: list[Offender] = field(default_factory=list)
+    unchanged: list[Offender] = field(default_factory=list)
+    resolved: list[Offender] = field(default_factory=list)
+    unjudged: list[Result] = field(default_factory=list)
+    """Results that are inconclusive now, and were not in the previous run."""
+    grown: list[Result] = field(default_factory=list)
+    """Results with more findings than a record keeps, and more than before."""
+    problem: str = ""
+    """Why the cluster was not checked completely. It is reported on every run."""
+
+    @property
+    def noteworthy(self) -> bool:
+        return bool(self.new or self.unjudged or self.grown or self.problem)
+
+    def without_new(self, teams: Collection[str]) -> ClusterBaseline:
+        """Returns the baseline without the new findings of some teams, so that the next run reports them again."""
+        ids = {offender.id for offender in self.new if offender.team in teams}
+        return self.baseline.model_copy(update={"findings": [o for o in self.baseline.findings if o.id not in ids]})
+
+
+def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
+    """Compares the model of one cluster, to which the exceptions were applied, with its baseline."""
+    problem = "; ".join([cluster.problem for cluster in model.missing] or unproved(model))
+    if not model.verified:
+        return Changes(before, problem=problem)
+    lasting = [c for c in model.clusters if not c.facts.get("made") or copies.is_twin(c.facts)]
+    uid = next((cluster.uids[0] for cluster in lasting if cluster.uids), before.uid)
+    if before.uid and uid != before.uid:
+        before = ClusterBaseline()
+    outcome = Changes(before.model_copy(update={"uid": uid}), problem=problem)
+    _compare_findings(outcome, model, before)
+    after, open_results = outcome.baseline, [result for result in model.results if is_open(result)]
+    outcome.unjudged = [result for result in open_results if result.name not in before.unjudged]
+    absent = set(before.unjudged) - {result.name for result in (*model.results, *model.absent)}
+    after.unjudged = sorted(absent | {result.name for result in open_results})
+    overflowing = [result for result in model.results if result.partly_kept]
+    outcome.grown = [r for r in overflowing if r.failed_subjects > before.overflow.get(r.name, 0)]
+    counted = {result.name for result in (*model.results, *model.absent) if not is_open(result)}
+    after.overflow = {name: count for name, count in before.overflow.items() if name not in counted}
+    after.overflow |= {result.name: result.failed_subjects for result in overflowing}
+    if not problem:
+        after.night, after.results, after.version = night, len(model.results), model.runs[0].tool_version
+    return outcome
+
+
+def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
+    earlier = {offender.id: offender for offender in before.findings}
+    current = {offender.id: offender for offender in offenders(model)}
+    upgraded = before.version not in {"", model.runs[0].tool_version}
+    since, absent = continued(current, earlier, upgraded=upgraded)
+    for id_, merged in match(current.values(), [*before.findings, *before.accepted]).items() if before.accepted else ():
+        if id_ not in since and (unaccepted := [offender for offender in merged if not offender.accepted]):
+            since[id_], absent = unaccepted[0].since, [offender for offender in absent if offender not in unaccepted]
+    outcome.baseline.accepted = [replace(o, fix=None) for o in current.values() if o.accepted and o.targets]
+    for id_, offender in current.items():
+        if offender.accepted:
+            continue  # it leaves the baseline, and is new when its exception ends
+        if id_ in since:
+            outcome.unchanged.append(replace(offender, since=since[id_]))
+        else:
+            outcome.new.append(offender)
+    results, pending = by_key(replace(model, results=[*model.results, *model.absent], absent=[])), list[Offender]()
+    coverages = coverage_of(results, absent)
+    for offender in absent:
+        tonight = results.get((offender.check, offender.cluster), [])
+        inapplicable = tonight and all(r.verdict is Verdict.NOT_EVALUATED and not is_open(r) for r in tonight)
+        coverage = coverages[offender.check, offender.cluster]
+        resolved = (inapplicable or coverage.complete) and not coverage.left_out(offender) and not model.missing
+        (outcome.resolved if resolved else pending).append(offender)
+    outcome.baseline.findings = [*outcome.new, *outcome.unchanged, *pending]
+    ids = before.problem_ids | {finding.id: problem.id for problem in problems(model) for finding in problem.findings}
+    outcome.baseline.problem_ids = {o.id: ids[o.id] for o in outcome.baseline.findings if o.id in ids}

@@ -1,0 +1,65 @@
+"""Reports the errors of a nightly run itself, such as a full disk, to the terminal and to its receivers."""
+
+from __future__ import annotations
+
+import os
+import signal
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import EnvironmentFailure, describe
+from pytest_k8sha.core.notifications.delivery import Notification, send
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from pytest_k8sha.core.notifications.receivers import Receiver
+
+
+@dataclass
+class Failures:
+    """``errors`` are those after which the run went on. ``note`` prints a line."""
+
+    receivers: Sequence[Receiver]
+    note: Callable[[str], None]
+    errors: list[str] = field(default_factory=list)
+
+    @contextmanager
+    def collected(self) -> Iterator[None]:
+        """Keeps a failure of the disk or the network within the block from ending the run."""
+        try:
+            yield
+        except (EnvironmentFailure, OSError) as error:
+            if (message := describe(error)) not in self.errors:
+                self.errors.append(message)
+                self.show(f"k8sha: {message}")
+
+    @contextmanager
+    def notified(self) -> Iterator[None]:
+        """Sends a notification if an error or SIGTERM ends the block."""
+
+        def terminated(number: int, _: object) -> None:
+            self.notify("it was terminated by SIGTERM, for example at the deadline of its job")
+            os._exit(128 + number)  # the watchdogs end the checks
+
+        previous = None
+        with suppress(ValueError):  # only the main thread can handle signals
+            previous = signal.signal(signal.SIGTERM, terminated)
+        try:
+            yield
+        except Exception as error:
+            self.notify(describe(error))
+            raise
+        finally:
+            if previous is not None:
+                signal.signal(signal.SIGTERM, previous)
+
+    def notify(self, *causes: str) -> None:
+        text = "\n".join(dict.fromkeys([*causes, *self.errors]))
+        for delivery in send(self.receivers, Notification("abort", "k8sha: the nightly run failed", text)):
+            self.show(str(delivery))
+
+    def show(self, line: str) -> None:
+        with suppress(OSError):  # the log may be on the full disk too
+            self.note(line)

@@ -1,0 +1,162 @@
+"""Merges the records of a nightly run, compares them with the baseline, and stores the result."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha import reports
+from pytest_k8sha.core import temporary
+from pytest_k8sha.core.model import PLATFORM
+from pytest_k8sha.reports import exports, threshold
+from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply
+from pytest_k8sha.reports.model import Selection, severity_rank
+from pytest_k8sha.reports.nightly.baseline import Baseline, Changes, changes
+from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.teams import narrow, select, team_names
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+    from pathlib import Path
+
+    from pytest_k8sha.reports.findings import Offender
+    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.nightly.night import Night
+
+
+TEAMS = "teams"
+"""The folder of a night that has a folder for each team."""
+
+
+def team_folder(team: str) -> str:
+    """Returns a name that is safe in a path and a URL. Label values and tenant names stay as they are."""
+    return re.sub(r"[^A-Za-z0-9._-]|^\.", lambda match: f"~{ord(match[0]):x}~", team)
+
+
+@dataclass
+class Outcome:
+    """``model`` has all clusters; ``models`` and ``changes`` are by cluster."""
+
+    night: Night
+    model: ReportModel
+    models: dict[str, ReportModel]
+    changes: dict[str, Changes]
+    exceptions: Exceptions | None
+    rules: list[Rule] = field(default_factory=list)
+    level: str = field(default="new", kw_only=True)
+    """The value of ``--fail-on``."""
+    errors: list[str] = field(default_factory=list, kw_only=True)
+    """What the run could not write."""
+    _team_reports: dict[str, tuple[ReportModel, Exceptions | None]] = field(default_factory=dict, init=False)
+
+    @classmethod
+    def of(
+        cls,
+        night: Night,
+        records: dict[str, list[Path]],
+        accepted: tuple[Path, list[Rule]] | None,
+        selection: Selection | None = None,
+    ) -> Outcome:
+        """Raises `UsageError` if all clusters were checked and none has a selected team or namespace."""
+        models = {cluster: reports.load(paths) for cluster, paths in records.items()}
+        merged = reports.load(path for paths in records.values() for path in paths)
+        if selection:
+            checked = not threshold.unproved(merged)
+            merged = select(merged, selection.teams, selection.namespaces) if checked else narrow(merged, selection)
+            models = {cluster: narrow(model, merged.selection) for cluster, model in models.items()}
+        applied = None
+        if accepted:
+            applied = apply(merged, accepted[1], str(accepted[0]))
+            for model in models.values():
+                apply(model, accepted[1])
+        by_cluster = {name: changes(model, night.baseline.of(name), night.name) for name, model in models.items()}
+        return cls(night, merged, models, by_cluster, applied, accepted[1] if accepted else [])
+
+    @cached_property
+    def teams(self) -> list[str]:
+        return list(self.model.selection.teams) or team_names(self.model)
+
+    def of_team(self, team: str) -> tuple[ReportModel, Exceptions | None]:
+        """Returns the report that a team may see, and the exceptions that apply to it."""
+        if team not in self._team_reports:
+            model = narrow(self.model, Selection((team,), self.model.selection.namespaces))
+            applied = apply(model, self.rules, self.exceptions.path) if self.exceptions else None
+            self._team_reports[team] = model, applied
+        return self._team_reports[team]
+
+    def new_problems(self, team: str = "") -> list[Problem]:
+        """Returns the problems that have a new finding, most urgent first: those of one team, or all."""
+        ids = {offender.id for _, offender in self.new if not team or offender.team == team}
+        candidates = problems(self.of_team(team)[0] if team else self.model)
+        return [problem for problem in candidates if any(finding.id in ids for finding in problem.findings)]
+
+    @property
+    def noteworthy(self) -> bool:
+        """Whether a person is to be notified."""
+        return bool(self.errors) or any(change.noteworthy for change in self.changes.values())
+
+    @property
+    def problems(self) -> dict[str, str]:
+        """The clusters that were not checked completely, with the reason."""
+        return {cluster: change.problem for cluster, change in self.changes.items() if change.problem}
+
+    @cached_property
+    def new(self) -> list[tuple[str, Offender]]:
+        """The new findings with their clusters, the most severe first."""
+        findings = [(cluster, offender) for cluster, change in self.changes.items() for offender in change.new]
+        return sorted(findings, key=lambda pair: (-severity_rank(pair[1].severity), pair[1].check, pair[0]))
+
+    def unresolved(self, cluster: str) -> list[Offender]:
+        """Returns the open findings, whether they were checked again or not. Of those that an unfiltered night has
+        stored, a filtered one gets only its own."""
+        findings, selection = self.changes[cluster].baseline.findings, self.models[cluster].selection
+        return [o for o in findings if o.team in {"", PLATFORM} or selection.includes(o.namespace, o.team)]
+
+    def fails(self, level: str) -> bool:
+        """Whether the night fails at a level of ``--fail-on``."""
+        if level == "new":
+            return self.noteworthy or bool(self.exceptions and self.exceptions.expired)
+        return bool(self.problems or threshold.reasons(self.model, level))
+
+    def write_reports(self, out: Path) -> None:
+        """Writes the HTML, SARIF and JUnit reports to ``out`` and to the store."""
+        night = self.night
+        with temporary.folder() as folder:
+            earlier = filter(None, (night.earlier_record(cluster, folder) for cluster in self.models))
+            page = reports.make([], out, model=self.model, earlier=earlier, exceptions=self.exceptions)
+        sarif, junit = out / "findings.sarif", out / "junit.xml"
+        exports.write(self.model, sarif=sarif, junit=junit, new={offender.id for _, offender in self.new})
+        for path in (page, sarif, junit):
+            night.store.put(night.key(path.name), path.read_bytes())
+
+    def write_team_pages(self, out: Path) -> None:
+        """Writes ``teams/TEAM/index.html`` for each team, to ``out`` and to the store."""
+        night = self.night
+        with temporary.folder() as folder:
+            paths = [path for cluster in self.models if (path := night.earlier_record(cluster, folder))]
+            earlier = reports.load(paths) if paths else None
+        for team in self.teams:
+            model, exceptions = self.of_team(team)
+            page = reports.make(
+                [], out / TEAMS / team_folder(team), model=model, earlier=earlier or (), exceptions=exceptions
+            )
+            night.store.put(night.key(page.relative_to(out).as_posix()), page.read_bytes())
+
+    def commit(self, *, delivered: bool, keep: int, unnotified: Collection[str] = ()) -> None:
+        """Updates the baseline, unless a notification was not delivered: then the next run reports the same findings.
+        For the ``unnotified`` teams, it reports only their findings again.
+
+        Deletes all runs except the last ``keep`` and those with the last complete record of a cluster.
+        """
+        night = self.night
+        clusters = dict(night.baseline.clusters)
+        if delivered:
+            clusters |= {cluster: change.without_new(unnotified) for cluster, change in self.changes.items()}
+        names = [*night.baseline.nights, night.name]
+        needed = {*names[-keep:], *(baseline.night for baseline in clusters.values())}
+        Baseline(nights=[name for name in names if name in needed], clusters=clusters).save(night.store)
+        for name in names:
+            if name not in needed:
+                night.store.delete(f"nights/{name}")

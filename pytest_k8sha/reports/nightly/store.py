@@ -1,0 +1,100 @@
+"""Where the records of nights are kept: a folder, or a prefix in a bucket of an S3 service."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
+
+from pytest_k8sha.core import files, limits
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+
+class Store(Protocol):
+    """Objects by key. Each method raises `EnvironmentFailure` when the store fails."""
+
+    location: str
+
+    def get(self, key: str) -> bytes | None:
+        """Returns an object's content. Returns None only if the store reports that it does not exist."""
+
+    def put(self, key: str, content: bytes) -> None:
+        """Writes an object atomically."""
+
+    def delete(self, folder: str) -> None:
+        """Deletes the objects below ``folder/``."""
+
+
+@runtime_checkable
+class SupportsListing(Protocol):
+    """An optional method of a store. Without it, the history has only the nights and clusters of the baseline."""
+
+    def list_keys(self, folder: str) -> list[str]:
+        """Returns the keys of the objects at any depth below ``folder/``."""
+
+
+RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint("record_stores")
+"""Pairs of a URL scheme, such as ``s3``, and the function that opens a URL with that scheme."""
+
+
+def open_store(location: str) -> Store:
+    """Opens a folder or bucket without sending a request. Raises `UsageError`."""
+    scheme, is_url, _ = location.partition("://")
+    if not is_url:
+        return FolderStore(Path(location))
+    open_url = dict(RECORD_STORES).get(scheme)
+    if open_url is None:
+        raise UsageError("this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX")
+    return open_url(location)
+
+
+def split_bucket(location: str) -> tuple[str, str]:
+    """Returns the bucket and the prefix of ``s3://BUCKET/PREFIX``. Raises `UsageError`."""
+    bucket, _, prefix = location.removeprefix("s3://").partition("/")
+    if not location.startswith("s3://") or not bucket:
+        raise UsageError("this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX")
+    return bucket, f"{prefix.strip('/')}/".lstrip("/")
+
+
+def size_limit(key: str) -> int:
+    """Returns the maximum size of an object in bytes."""
+    return limits.FILE_SIZE if key.endswith(".json") else limits.EVIDENCE_SIZE
+
+
+class FolderStore:
+    """A folder of this machine, or a mounted volume."""
+
+    def __init__(self, root: Path) -> None:
+        self._root, self.location = root, str(root)
+
+    def get(self, key: str) -> bytes | None:
+        with self._errors(key), suppress(FileNotFoundError):
+            return limits.read_bytes(self._root / key, size_limit(key))
+        return None
+
+    def put(self, key: str, content: bytes) -> None:
+        with self._errors(key):
+            (self._root / key).parent.mkdir(parents=True, exist_ok=True)
+            files.write(self._root / key, content, mode=0o640, durable=True)
+
+    def delete(self, folder: str) -> None:
+        with self._errors(folder), suppress(FileNotFoundError):
+            shutil.rmtree(self._root / folder)
+
+    def list_keys(self, folder: str) -> list[str]:
+        with self._errors(folder):
+            paths = (self._root / folder).rglob("*")
+            return sorted(path.relative_to(self._root).as_posix() for path in paths if path.is_file())
+
+    @contextmanager
+    def _errors(self, key: str) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            problem = f"{self._root / key} cannot be used ({error.strerror})"
+            raise EnvironmentFailure(problem, remedy="set --records to a writable folder with free space") from error

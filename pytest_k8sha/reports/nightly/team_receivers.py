@@ -1,0 +1,61 @@
+"""Notifies each team's own receivers of its new problems."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.notifications.delivery import Delivery, send
+from pytest_k8sha.core.notifications.receivers import resolve
+from pytest_k8sha.reports.nightly import message
+from pytest_k8sha.reports.nightly.outcome import team_folder
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.core.notifications.receivers import Receiver
+    from pytest_k8sha.reports.nightly.outcome import Outcome
+
+_ASSIGNMENT = re.compile(r"([A-Za-z0-9][\w.-]*(?::[\w.-]+)?)=(.+)", re.DOTALL)
+
+
+@dataclass
+class TeamReceivers:
+    """The receivers of one team. ``errors`` are for those that could not be read, which must not stop the run."""
+
+    receivers: list[Receiver] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+
+
+def split(text: str) -> tuple[str, str]:
+    """Returns the two parts of ``TEAM=RECEIVER``. Raises `UsageError`, without the text, which may be a secret."""
+    match = _ASSIGNMENT.fullmatch(text)
+    if not match:
+        raise UsageError("--notify-team takes TEAM=RECEIVER", remedy="e.g. payments=env:PAYMENTS_SLACK_URL")
+    return match[1], match[2]
+
+
+def read(assignments: Iterable[str]) -> dict[str, TeamReceivers]:
+    """Resolves the values of ``--notify-team``. Sends nothing."""
+    teams: dict[str, TeamReceivers] = {}
+    for team, reference in map(split, assignments):
+        entry = teams.setdefault(team, TeamReceivers())
+        try:
+            entry.receivers += [receiver for receiver in resolve([reference]) if receiver not in entry.receivers]
+        except UsageError as error:
+            entry.errors.append(str(error))
+    return teams
+
+
+def notify(outcome: Outcome, team: str, entry: TeamReceivers, link: str) -> list[Delivery]:
+    """Sends a team its new problems, if it has any. ``{team}`` in the link stands for the folder of its page."""
+    errors = list(entry.errors)
+    if team not in outcome.teams and not outcome.problems:  # a cluster that was not checked may have the team
+        errors.append(str(UsageError("unknown team", value=team, allowed=outcome.teams)))
+    failures = [Delivery("its receiver", error) for error in errors]
+    if not any(offender.team == team for _, offender in outcome.new):
+        return failures
+    notification = message.team_notification(outcome, team, link.replace("{team}", team_folder(team)))
+    return [*failures, *send(entry.receivers, notification)]

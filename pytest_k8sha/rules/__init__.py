@@ -1,0 +1,1 @@
+"""How a check is declared and gets its verdict, and the rules about workloads, tenants and manifests."""

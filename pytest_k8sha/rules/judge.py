@@ -1,0 +1,197 @@
+"""The judge of a check: collects a finding for each subject, and determines the verdict."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import Finding, Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.core.fix import Fix
+
+LISTED = 2
+"""The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
+CONTROL = "positive control"
+"""The subject of a positive control that failed."""
+
+
+@dataclass(frozen=True)
+class Measure:
+    """A measured quantity; ``lo`` and ``hi`` are the ends of its error bar, in the same unit."""
+
+    name: str
+    value: float
+    unit: str
+    lo: float | None = None
+    hi: float | None = None
+
+    def as_dict(self) -> dict[str, Any]:
+        return {k: v for k, v in vars(self).items() if v is not None and k != "name"}
+
+
+@dataclass
+class Judge:
+    """Collects findings during one check and determines its verdict.
+
+    A finding without a ``rule`` or ``remedy`` of its own gets those of the check.
+    """
+
+    rule: str = ""
+    remedy: str = ""
+    findings: list[Finding] = field(default_factory=list)
+    measures: list[Measure] = field(default_factory=list)
+    tables: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
+    timelines: list[dict[str, Any]] = field(default_factory=list)
+    """Summaries of probe results, for the record (`pytest_k8sha.faults.probes.summary`)."""
+    namespace: str = ""
+    """The namespace of the violations that name none."""
+
+    def within(self, namespace: str) -> Judge:
+        """Returns a judge that adds to the same findings, and attributes violations to a namespace."""
+        return replace(self, namespace=namespace)
+
+    def ok(self, subject: object, seen: str = "") -> None:
+        """Records that the subject complies with the rule."""
+        self.findings.append(Finding(str(subject), Verdict.PASSED, seen))
+
+    def bad(
+        self,
+        subject: object,
+        *,
+        seen: str,
+        rule: str = "",
+        remedy: str = "",
+        name: str = "",
+        cause: str = "",
+        code: str = "",
+        namespace: str = "",
+        fix: Fix | None = None,
+    ) -> None:
+        """Records a violation. ``name`` and ``code`` identify the finding from run to run (see `Finding`)."""
+        rule, remedy, namespace = rule or self.rule, remedy or self.remedy, namespace or self.namespace
+        self.findings.append(
+            Finding(
+                str(subject), Verdict.FAILED, seen, rule, remedy, name, cause, code=code, namespace=namespace, fix=fix
+            )
+        )
+
+    def unsure(self, subject: object, seen: str, *, name: str = "") -> None:
+        """Records an inconclusive result for the subject; ``seen`` gives the reason."""
+        self.findings.append(Finding(str(subject), Verdict.INCONCLUSIVE, seen, name=name))
+
+    def skip(self, subject: object, reason: str) -> None:
+        """Records a skipped subject. It does not affect the verdict; the terminal and the report list it."""
+        self.findings.append(Finding(str(subject), Verdict.NOT_EVALUATED, reason))
+
+    def that(
+        self,
+        condition: bool,  # noqa: FBT001
+        subject: object,
+        *,
+        seen: str,
+        rule: str = "",
+        remedy: str = "",
+        name: str = "",
+        cause: str = "",
+        code: str = "",
+        namespace: str = "",
+        fix: Fix | None = None,
+    ) -> bool:
+        """Calls `ok` if ``condition`` is true and `bad` otherwise. Returns ``condition``."""
+        if condition:
+            self.ok(subject, seen)
+        else:
+            self.bad(
+                subject,
+                seen=seen,
+                rule=rule,
+                remedy=remedy,
+                name=name,
+                cause=cause,
+                code=code,
+                namespace=namespace,
+                fix=fix,
+            )
+        return condition
+
+    def control(self, condition: bool, what: str, *, remedy: str = "") -> bool:  # noqa: FBT001
+        """Records a positive control. If it fails, the check is inconclusive. ``what`` describes what must work."""
+        if not condition:
+            reason = f"{what}: this should have worked and did not, so nothing is proved"
+            self.unsure(CONTROL, f"{reason}; remedy: {remedy}" if remedy else reason)
+        return condition
+
+    def measure(self, name: str, value: float, unit: str, lo: float | None = None, hi: float | None = None) -> None:
+        """Records a measured value for the report."""
+        self.measures.append(Measure(name, value, unit, lo, hi))
+
+    def table(self, name: str, rows: Sequence[Mapping[str, Any]]) -> None:
+        """Stores a table for the record and the report: flat rows of plain values, all with the same keys."""
+        self.tables[name] = [dict(row) for row in rows]
+
+    def count(self) -> Counter[str]:
+        """Returns the number of subjects by verdict."""
+        return Counter(str(finding.verdict) for finding in self.findings)
+
+    def unfinished(self, error: BaseException | None = None) -> str:
+        """Returns why the check ended before it had evaluated every subject; empty if it finished."""
+        return "" if error is None else str(error) or type(error).__name__
+
+    def conclude(self, error: BaseException | None = None) -> tuple[Verdict, str]:
+        """Returns the verdict and its reason, from the findings and the error that ended the check, if any.
+
+        A violation fails the check, whatever happened later. An error is never a denial: it makes the check
+        inconclusive.
+        """
+        count = self.count()
+        failed = [f for f in self.findings if f.verdict is Verdict.FAILED]
+        if failed:
+            first = failed[0]
+            remaining = f" (and {len(failed) - 1} more)" if len(failed) > 1 else ""
+            return Verdict.FAILED, f"{first.subject}: {first.seen}{remaining}"
+        if isinstance(error, NotEvaluated):
+            return Verdict.NOT_EVALUATED, str(error)
+        if isinstance(error, AssertionError):
+            return Verdict.FAILED, str(error) or "an assertion without a message"
+        if isinstance(error, Inconclusive):
+            return Verdict.INCONCLUSIVE, str(error)
+        if error is not None:
+            name = "" if isinstance(error, K8shaError) else f"{type(error).__name__}: "
+            return Verdict.INCONCLUSIVE, f"{name}{error}"
+        unsure = next((f for f in self.findings if f.verdict is Verdict.INCONCLUSIVE), None)
+        if unsure:
+            return Verdict.INCONCLUSIVE, f"{unsure.subject}: {unsure.seen}"
+        if not count[Verdict.PASSED]:
+            if count[Verdict.NOT_EVALUATED]:
+                return Verdict.NOT_EVALUATED, f"every subject was skipped: {skipped_subjects(self.findings)}"
+            return Verdict.INCONCLUSIVE, "zero subjects: there was nothing to check, which does not count as a pass"
+        return Verdict.PASSED, passed_reason(self.findings, count)
+
+
+def passed_reason(findings: Sequence[Finding], count: Mapping[str, int]) -> str:
+    """Returns a text such as ``passed for 12 subjects; 3 skipped: …``. ``count`` is the number of subjects by
+    verdict."""
+    passed, skipped = count.get(Verdict.PASSED, 0), count.get(Verdict.NOT_EVALUATED, 0)
+    reason = f"passed for {passed} subject{'' if passed == 1 else 's'}"
+    return f"{reason}; {skipped} skipped: {skipped_subjects(findings)}".removesuffix(": ") if skipped else reason
+
+
+def skipped_subjects(findings: Sequence[Finding]) -> str:
+    """Returns the first skipped subjects, grouped by their reason."""
+    by_reason: dict[str, list[str]] = {}
+    for finding in findings:
+        if finding.verdict is Verdict.NOT_EVALUATED:
+            by_reason.setdefault(finding.seen, []).append(finding.subject)
+    groups = sorted(by_reason.items(), key=lambda group: len(group[1]))  # a rare reason is the more surprising one
+    parts = []
+    for reason, subjects in groups[:LISTED]:
+        rest = f" and {len(subjects) - LISTED} more" if subjects[LISTED:] else ""
+        parts.append(f"{', '.join(subjects[:LISTED])}{rest} ({reason})")
+    if remaining := sum(len(subjects) for _, subjects in groups[LISTED:]):
+        parts.append(f"{remaining} more for other reasons")
+    return "; ".join(parts)

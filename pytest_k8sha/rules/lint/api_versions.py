@@ -1,0 +1,120 @@
+"""The built-in kinds with the apiVersion that serves each, and the detection of a removed or misspelt one."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from difflib import get_close_matches
+from functools import cache
+
+from pytest_k8sha.clusters.kube import object_types
+
+_KINDS = {
+    "v1": "ConfigMap Endpoints LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod PodTemplate "
+    "ReplicationController ResourceQuota Secret Service ServiceAccount",
+    "apps/v1": "DaemonSet Deployment ReplicaSet StatefulSet",
+    "batch/v1": "CronJob Job",
+    "autoscaling/v2": "HorizontalPodAutoscaler",
+    "policy/v1": "PodDisruptionBudget",
+    "networking.k8s.io/v1": "Ingress IngressClass NetworkPolicy",
+    "rbac.authorization.k8s.io/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
+    "apiextensions.k8s.io/v1": "CustomResourceDefinition",
+    "apiregistration.k8s.io/v1": "APIService",
+    "admissionregistration.k8s.io/v1": "MutatingWebhookConfiguration ValidatingWebhookConfiguration "
+    "ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding",
+    "flowcontrol.apiserver.k8s.io/v1": "FlowSchema PriorityLevelConfiguration",
+    "scheduling.k8s.io/v1": "PriorityClass",
+    "node.k8s.io/v1": "RuntimeClass",
+    "discovery.k8s.io/v1": "EndpointSlice",
+    "storage.k8s.io/v1": "CSIDriver StorageClass",
+    "coordination.k8s.io/v1": "Lease",
+    "certificates.k8s.io/v1": "CertificateSigningRequest",
+}
+SERVED = {kind: version for version, kinds in _KINDS.items() for kind in kinds.split()}
+"""The apiVersion of each kind. HorizontalPodAutoscaler is also served as ``autoscaling/v1``."""
+GROUPS = frozenset({"extensions", *(version.rpartition("/")[0] for version in _KINDS)})
+
+UNCHANGED = frozenset(
+    [
+        "Deployment",
+        "StatefulSet",
+        "DaemonSet",
+        "PodDisruptionBudget",
+        "CronJob",
+        "Role",
+        "ClusterRole",
+        "RoleBinding",
+        "ClusterRoleBinding",
+    ]
+)
+"""Kinds whose earlier versions have the same fields."""
+
+_SHORT_NAMES = {
+    "cm": "ConfigMap",
+    "crd": "CustomResourceDefinition",
+    "ds": "DaemonSet",
+    "hpa": "HorizontalPodAutoscaler",
+    "pdb": "PodDisruptionBudget",
+    "pv": "PersistentVolume",
+    "pvc": "PersistentVolumeClaim",
+    "sts": "StatefulSet",
+    "svc": "Service",
+}
+_BY_LOWER_CASE = {kind.lower(): kind for kind in SERVED} | _SHORT_NAMES
+
+
+@dataclass(frozen=True)
+class NotServed:
+    """Why the API server has no match for an object. ``field`` is ``apiVersion`` or ``kind``."""
+
+    field: str
+    message: str
+    remedy: str
+
+
+@cache
+def class_of(version: str, kind: str) -> str:
+    """Returns the client's class for a built-in kind in a served version, or an empty string."""
+    name = object_types.class_of(version, kind) if version.islower() else ""
+    if not name or not {"apiVersion", "metadata"} <= object_types.fields(name).keys():
+        return ""  # the client also has classes for parts of objects, such as V1Container
+    return name if kind not in SERVED or _group(version) == _group(SERVED[kind]) else ""
+
+
+@cache
+def not_served(version: str, kind: str) -> NotServed | None:
+    """Returns why a kind is not served. None if it is, or if a CustomResourceDefinition or another tool may define
+    it."""
+    group = _group(version)
+    if class_of(version, kind) or (version, kind) == ("v1", "Event"):
+        return None
+    if kind == "PodSecurityPolicy" and group in GROUPS:
+        remedy = "remove it, and label the namespace for Pod Security Admission"
+        return NotServed("kind", f"no current Kubernetes serves {kind}", remedy)
+    if kind in SERVED:
+        misspelt = get_close_matches(group.lower(), [_group(SERVED[kind])], cutoff=0.9)
+        # The group of a custom resource contains a dot.
+        if "." in group and group not in GROUPS and not misspelt and not object_types.class_of(version, kind):
+            return None
+        message = f"no current Kubernetes serves {kind} as {version}"
+        return NotServed("apiVersion", message, f"write apiVersion: {SERVED[kind]}")
+    return _unknown_kind(version, kind) if group in GROUPS else None
+
+
+def _unknown_kind(version: str, kind: str) -> NotServed | None:
+    """Reports an unknown kind in a built-in group if it resembles a known kind, or if its group is one of the oldest.
+    Otherwise it may be newer than the linter."""
+    names = get_close_matches(kind[:80].lower(), _BY_LOWER_CASE, n=1, cutoff=0.8)
+    message = f"{version} has no kind {kind[:80]!r}"
+    # An alpha or beta version may have a new kind with a similar name, such as LeaseCandidate.
+    if names and (version in _KINDS or kind.lower() in _BY_LOWER_CASE):
+        intended_kind = _BY_LOWER_CASE[names[0]]
+        also = "" if class_of(version, intended_kind) else f" and apiVersion: {SERVED[intended_kind]}"
+        return NotServed("kind", message, f"write kind: {intended_kind}{also}")
+    if version in _KINDS and "." not in version:
+        kinds = _KINDS[version].replace(" ", ", ")
+        return NotServed("kind", message, f"write the apiVersion of its own API group, or one of these kinds: {kinds}")
+    return None
+
+
+def _group(version: str) -> str:
+    return version.rpartition("/")[0]

@@ -1,0 +1,115 @@
+"""Lints the YAML configuration files of other programs, as plain files and as keys of ConfigMaps."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.files import Text
+    from pytest_k8sha.rules.workloads.objects import Object
+
+_TEMPLATE = re.compile(r"[:-] +\{\{")
+
+
+@dataclass(frozen=True)
+class ConfigFormat:
+    """A YAML file of a system that is not a Kubernetes object."""
+
+    recognizes: Callable[[str], bool]
+    """Whether a text has this format. It gets every key of every ConfigMap, so it must be fast."""
+    mistakes: Callable[[Location, Scope], Iterable[Mistake]]
+    """Gets the location whose ``obj`` is the parsed file. Its fields may have any type."""
+    invalid: Rule
+    """The rule for a file that the system cannot read."""
+
+
+CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("config_formats")
+
+
+def lint_file(text: Text) -> list[LintFinding] | None:
+    """Returns the findings of a plain configuration file; None for any other text, a template or invalid YAML."""
+    content = re.sub(r"\r\n?", "\n", text.text)
+    is_manifest = content.startswith("kind:") or "\nkind:" in content
+    if is_manifest or (config_format := _format_of(content)) is None:
+        return None
+    documents, errors = tree.parse(content)
+    lines = content.split("\n")
+    if any(error.fatal or _TEMPLATE.search("".join(lines[error.line - 1 : error.line])) for error in errors):
+        return None
+    findings = [config_format.invalid.finding(text.path, e.line, e.column, e.field, e.message) for e in errors]
+    for mistake, node in _mistakes(config_format, documents, Scope(lambda *_: [])):
+        rule, severity = mistake.rule, mistake.effective_severity
+        details = node.field, mistake.message, mistake.remedy
+        findings.append(LintFinding(text.path, *node.key_place, rule, severity, *details, code=mistake.code))
+    return list(dict.fromkeys(findings))
+
+
+def lint_config_map(config_map: Object, scope: Scope) -> list[Mistake] | None:
+    """Returns the mistakes in the configuration files of a ConfigMap; None if it has none."""
+    files = [(key, text, match) for key, text in _texts(config_map) if (match := _format_of(text))]
+    mistakes = []
+    for key, text, config_format in files:
+        at = Location(config_map, ("data", key))
+        documents, errors = tree.parse(text)
+        for error in errors:
+            is_escape = error.fatal and "\\$" in "".join(text.split("\n")[error.line - 1 : error.line])
+            remedy = "remove the backslash before $" if is_escape else "correct the YAML"
+            problem = "\\$ is not an escape sequence of YAML" if is_escape else error.message
+            message, line = f"{key}: {problem}", at.at_line(max(error.line - 1, 0))
+            # An init container or a reloader may render a template before the program reads it.
+            severity = "warning" if "{{" in text and error.fatal and not is_escape else config_format.invalid.severity
+            mistakes.append(Mistake(config_format.invalid, "invalid-yaml", line, message, remedy, severity))
+            if is_escape:  # left over from a shell's here-document; the rest of the file can still be checked
+                documents, _ = tree.parse(text.replace("\\$", "$"))
+        for mistake, node in _mistakes(config_format, documents, scope):
+            field = f"{node.field}: " if node.field and not mistake.location.path else ""
+            mistakes.append(
+                replace(mistake, location=at.at_line(node.key_place[0] - 1), message=field + mistake.message)
+            )
+    return mistakes if files else None
+
+
+def embedded_documents(scope: Scope, recognizes: Callable[[str], bool]) -> Iterator[Any]:
+    """Yields the parsed files of one format in the ConfigMaps of a scope."""
+    for config_map in scope.objects("", "ConfigMap"):
+        for _, text in _texts(config_map):
+            if recognizes(text):
+                yield from (document.root.plain() for document in tree.parse(text)[0])
+
+
+def _texts(config_map: Object) -> list[tuple[str, str]]:
+    return [(key, text) for key, text in (config_map.get("data") or {}).items() if isinstance(text, str)]
+
+
+def _format_of(text: str) -> ConfigFormat | None:
+    return next((config_format for config_format in CONFIG_FORMATS if config_format.recognizes(text)), None)
+
+
+def _mistakes(
+    config_format: ConfigFormat, documents: list[tree.Document], scope: Scope
+) -> Iterator[tuple[Mistake, tree.Node]]:
+    for root in (document.root for document in documents if document.root.entries):
+        at, mistakes = Location(root.plain(), node=root), list[Mistake]()
+        try:
+            mistakes.extend(config_format.mistakes(at, scope))
+        except (AttributeError, LookupError, TypeError, ValueError):
+            message, remedy = "a field has an unexpected type, so the rest was not checked", "correct its type"
+            mistakes.append(Mistake(config_format.invalid, "wrong-type", at, message, remedy, "warning"))
+        for mistake in mistakes:
+            node = mistake.location.node or root
+            for step in mistake.location.path:
+                if (child := node.child(step)) is None:
+                    break
+                node = child
+            yield mistake, node

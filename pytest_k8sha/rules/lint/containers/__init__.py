@@ -1,0 +1,1 @@
+"""Lint rules for what runs in containers: scripts, probes, backup jobs and database servers."""

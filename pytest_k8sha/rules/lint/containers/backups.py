@@ -1,0 +1,186 @@
+"""Rules for scripts that dump a database: a failure must fail the job, and the dump must be complete and kept."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint import mistakes
+from pytest_k8sha.rules.lint.containers.scripts import option_state
+from pytest_k8sha.rules.lint.containers.shell import Command
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import catalogue
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.lint.containers.pods import Container, Script
+    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.rules.lint.system_rules import Dump
+
+_HARMLESS = frozenset({"echo", "printf", "true", ":", "date", "sleep", "find"})
+"""Programs that succeed whether or not the dump did."""
+_LOCAL = _HARMLESS | {
+    *("", "set", "export", "exit", "[", "[[", "test", "for", "mkdir", "rm", "ls", "du", "df", "stat", "wc", "cut"),
+    *("gzip", "bzip2", "xz", "zstd", "basename", "chmod", "sha256sum", "md5sum"),
+}
+"""Programs that cannot copy a dump out of the container."""
+_VERIFIES = re.compile(r"(?i)\bgrep\b.*dump|restore\b|\bwc -c|\bstat -|PIPESTATUS")
+
+
+def dumps_of(script: Script) -> Iterator[tuple[Command, Command, Dump]]:
+    """Yields each command that dumps a database, with the dump's own command line, which ``kubectl exec`` may wrap."""
+    for command in script.commands:
+        is_remote = command.program == "kubectl" and "--" in command.argv
+        inner = Command(command.argv[command.argv.index("--") + 1 :]) if is_remote else command
+        dump = catalogue().dumps.get(inner.program)
+        if dump is None or {"--version", "--help"} & {*inner.argv}:
+            continue
+        if not dump.only_with_output or inner.option(*dump.output):
+            yield command, inner, dump
+
+
+def script_mistakes(script: Script) -> Iterator[Mistake]:
+    """Checks a script whose exit code decides whether a backup succeeded."""
+    dumps = list(dumps_of(script))
+    for command, inner, dump in dumps:
+        if not any(map(_is_options, inner.argv)):
+            for code, message, remedy in dump.advice(inner.argv):
+                yield Mistake(mistakes.INCOMPLETE_BACKUP, code, script.at(command), message, remedy, "note")
+    if not dumps or not script.shell or script.is_open:
+        return
+    verifies = _VERIFIES.search(script.text)
+    is_guarded = verifies or _may_be_on(script, "", "pipefail")
+    for command, inner, _ in dumps:
+        if command.operator == "|" and command.next and not is_guarded:
+            yield Mistake(
+                mistakes.HIDDEN_FAILURE,
+                "no-pipefail",
+                script.at(command),
+                f"{inner.program} is piped without pipefail: if it fails, the pipe still succeeds with an empty or "
+                "truncated dump",
+                "start the script with set -eo pipefail"
+                + ("" if script.shell == "bash" else "; in an image based on Debian or Ubuntu, also run it with bash"),
+            )
+    steps = [(command, inner.program) for command, inner, _ in dumps]
+    uploads = [command for command in script.runs(*catalogue().uploads) if command.line >= dumps[0][0].line]
+    steps += [(command, command.program) for command in uploads if {"cp", "copy", "put", "sync"} & {*command.argv}]
+    if not verifies and not re.search(r"\$\{?\?|\btrap\b", script.text):
+        yield from next(([m] for command, name in steps if (m := _ignored_failure(script, command, name))), ())
+
+
+def _is_options(argument: str) -> bool:
+    """Whether an argument is a variable that may hold further options."""
+    return bool(re.match(r"(?i)\$[{(]?(?:@|\*|\w*(?:opt|arg|flag|param|extra))", argument))
+
+
+def _may_be_on(script: Script, letter: str, name: str) -> bool:
+    settings = [script.options, *(command.argv[1:] for command in script.runs("set"))]
+    return name in script.constants.get("SHELLOPTS", "") or any(option_state(s, letter, name) for s in settings)
+
+
+def _ignored_failure(script: Script, command: Command, program: str) -> Mistake | None:
+    """Follows a script from a failed command to its end. ``set -e`` does not apply to the left side of ``&&``."""
+    if command.keyword or any(keyword in {"function", "$("} for keyword, _ in command.blocks):
+        return None
+    first = last = command.pipeline[-1]
+    while last.operator in {"&&", "|"} and last.next:
+        last = last.next
+    rest = script.commands[script.commands.index(last) + 1 :]
+    following = [later for later in rest if later.blocks == command.blocks[: len(later.blocks)]]
+    if any(not later.arguments and not later.assignments and later.operator != ";" for later in following):
+        return None  # the result of an enclosing group is used
+    if any(later.program in {"exit", "false"} and later.argv[1:] != ["0"] for later in rest):
+        return None
+    statements = [later for later in following if later.program]
+    if last.operator == "||" and last.next and last.next.program in _HARMLESS and last.next.operator == ";":
+        cause, remedy = f"|| {last.next.program} discards its exit code", "exit with 1 after ||"
+    elif last.operator != ";" or not statements:
+        return None
+    elif not _may_be_on(script, "e", "errexit"):
+        cause, remedy = "the script has no set -e", "start the script with set -e"
+    elif first is not last:
+        cause, remedy = "set -e does not apply to a command before &&", "put each command on its own line"
+    else:
+        return None
+    # Other programs may fail in turn, because the dump is missing.
+    final = statements[-1] if statements else None
+    certain = final is None or (final.program in {*_HARMLESS, "exit"} and final.before != "&&")
+    outcome = "succeeds" if certain else "may succeed"
+    message = f"if {program} fails, the script continues and {outcome}: {cause}"
+    severity: Severity = "error" if certain and last.operator == ";" else "warning"
+    return Mistake(mistakes.HIDDEN_FAILURE, "failure-ignored", script.at(command), message, remedy, severity)
+
+
+def backup_jobs(container: Container) -> Iterator[Mistake]:
+    """Checks the command of a container that runs to completion."""
+    pod = container.pod
+    script = container.scripts[0] if container.argv and (pod.is_job or container.is_init) else None
+    if script is None or not (dumps := list(dumps_of(script))):
+        return
+    yield from script_mistakes(script)
+    for command, inner, dump in dumps:
+        if inner is command and pod.is_job:
+            yield from _not_kept(container, script, command, dump)
+            yield from _any_member(container, script, command, dump)
+    job = value_at(pod.owner, "spec.jobTemplate.spec")
+    if job and not job.get("activeDeadlineSeconds") and not pod.spec.get("activeDeadlineSeconds"):
+        blocks = value_at(pod.owner, "spec.concurrencyPolicy") == "Forbid"
+        if value_at(pod.owner, "spec.concurrencyPolicy") != "Replace" and not re.search(r"\btimeout ", script.text):
+            yield Mistake(
+                mistakes.ENDLESS,
+                "no-deadline",
+                Location(pod.owner, ("spec", "jobTemplate")),
+                "the backup has no deadline, so a run that hangs never fails, and "
+                + ("blocks all later runs" if blocks else "later runs pile up"),
+                "set spec.jobTemplate.spec.activeDeadlineSeconds to a few times the usual duration",
+                "note",
+            )
+
+
+def _not_kept(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Mistake]:
+    path = script.resolve(command.pipeline[-1].output or command.option(*dump.output))
+    directory = re.split(r"[$`]", path)[0]
+    if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
+        return
+    if script.programs.difference(_LOCAL, catalogue().dumps):
+        return
+    if any(sleep.line >= command.line for sleep in script.runs("sleep")):  # it may wait for kubectl cp
+        return
+    if directory != path and any(mount.path.startswith(directory) for mount in container.mounts):
+        return
+    mount = container.mount_of(directory)
+    readers = [other for other in container.pod.containers for m in other.mounts if mount and m.name == mount.name]
+    if container.handlers or (mount and (mount.is_persistent or any(other is not container for other in readers))):
+        return
+    storage = f"the temporary volume {mount.name}" if mount else "the container's file system"
+    yield Mistake(
+        mistakes.INCOMPLETE_BACKUP,
+        "dump-not-kept",
+        script.at(command),
+        f"{command.program} writes to {storage}, and nothing copies the dump elsewhere: it is lost with the pod",
+        "write the dump to a PersistentVolumeClaim, or upload it",
+        "error",
+    )
+
+
+def _any_member(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Mistake]:
+    options = [name for name in dump.host if name.startswith("-")]
+    host = script.resolve(command.option(*options) or next((name for name in dump.host if name[0] == "$"), ""))
+    name, _, domain = host.partition(".")
+    scope, namespace = container.pod.scope, domain.partition(".")[0] or container.pod.namespace
+    service = scope.by_name("", "Service", namespace).get(name)
+    if service is None or value_at(service, "spec.clusterIP") != "None":
+        return
+    for pod in scope.pods:
+        if pod.namespace == namespace and pod.replicas > 1 and pod.is_selected_by(service):
+            yield Mistake(
+                mistakes.INCOMPLETE_BACKUP,
+                "dump-from-any-member",
+                script.at(command),
+                f"{command.program} connects to the headless Service {name}, which resolves to any of the "
+                f"{pod.replicas} pods of {pod.name}, including a replica that has stopped replicating",
+                "connect to a Service that selects only the primary, or to one pod by its name",
+            )
+            return

@@ -1,0 +1,53 @@
+"""Rules for fields of a container that are valid alone, but not together."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.containers.pods import REFERENCE
+from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED, Mistake
+from pytest_k8sha.rules.lint.objects import REFUSED
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.lint.containers.pods import Container
+
+
+def bidirectional_mounts(container: Container) -> Iterator[Mistake]:
+    for index, mount in enumerate(container.spec.get("volumeMounts") or []):
+        is_privileged = value_at(container.spec, "securityContext.privileged")
+        if mount.get("mountPropagation") == "Bidirectional" and not is_privileged:
+            yield Mistake(
+                REFUSED,
+                "bidirectional-not-privileged",
+                container.location / "volumeMounts" / index / "mountPropagation",
+                "only a privileged container may use mountPropagation: Bidirectional",
+                "set securityContext.privileged: true if the container must create mounts on the node; "
+                "otherwise use HostToContainer",
+            )
+
+
+def missing_optional_keys(container: Container) -> Iterator[Mistake]:
+    """A variable whose optional key is missing is not set, and a reference to it stays as it is."""
+    for field in ("command", "args"):
+        for index, argument in enumerate(container.spec.get(field) or []):
+            for name in filter(None, REFERENCE.findall(argument)):
+                source = value_at(container.env.get(name), "valueFrom.configMapKeyRef") or {}
+                if not source.get("optional") or container.may_import(name):
+                    continue
+                config_map = container.pod.scope.by_name("", "ConfigMap", container.pod.namespace).get(
+                    source.get("name", "")
+                )
+                if config_map and source["key"] not in (config_map.get("data") or {}):
+                    yield Mistake(
+                        NOT_EXPANDED,
+                        f"optional-key-missing:{name}",
+                        container.location / field / index,
+                        f"ConfigMap {source['name']} has no key {source['key']}, so $({name}) is passed as text",
+                        f"add the key {source['key']} to the ConfigMap, or remove the argument",
+                    )
+
+
+RULES = (bidirectional_mounts, missing_optional_keys)

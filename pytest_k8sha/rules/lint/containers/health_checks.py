@@ -1,0 +1,114 @@
+"""Rules for scripts that check the health of clusters and report the result."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.lint.containers.pods import SHELLS
+from pytest_k8sha.rules.lint.federation import BLIND_CHECK
+from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED, Mistake
+from pytest_k8sha.rules.lint.system_rules import image_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.lint.containers.pods import Container, Script
+    from pytest_k8sha.rules.lint.containers.shell import Command
+
+_ESCAPED_LIST = re.compile(r"^[ \t]*for \w+ in (\\\$\{?\w+)", re.MULTILINE)
+_ESCAPED_TEST = re.compile(r"^[ \t]*(?:if|while|until) \[\[? +(\\\$[?\w]+) +-(?:eq|ne|gt|ge|lt|le) ", re.MULTILINE)
+_API_HEALTH = re.compile(r":6443/(?:healthz|livez|readyz)$")
+_PRINTS = frozenset({"echo", "printf", "true", ":"})
+
+
+def escaped_variables(container: Container) -> Iterator[Mistake]:
+    """``\\$NAME`` is left over from a here-document that once wrote the manifest. A script that passes text to another
+    shell needs such escapes."""
+    for script in container.scripts:
+        if "\\$" not in script.text or "<<" in script.text or script.is_open or script.runs("ssh", "su", *SHELLS):
+            continue
+        lines = {command.line for command in script.commands}
+        for pattern, effect in ((_ESCAPED_LIST, "the loop runs once, on"), (_ESCAPED_TEST, "the test fails on")):
+            for match in pattern.finditer(script.text):
+                line = script.text.count("\n", 0, match.start())
+                if lines & {line, line + 1}:  # otherwise the line is inside a string
+                    yield Mistake(
+                        NOT_EXPANDED,
+                        f"escaped-variable:{match[1][2:].lstrip('{')}",
+                        script.location.at_line(line),
+                        f"a backslash keeps the shell from expanding {match[1][1:]}, so {effect} that text",
+                        "remove the backslash before each $ of the script",
+                    )
+
+
+def lost_statuses(container: Container) -> Iterator[Mistake]:
+    """``$?`` is tested after a command that always succeeds."""
+    for script in container.scripts:
+        for index, command in enumerate(script.commands):
+            if command.keyword == "if" and command.program in {"[", "[[", "test"} and "$?" in command.argv:
+                previous = next((c for c in reversed(script.commands[:index]) if c.arguments or c.assignments), None)
+                if previous and _hides_failure(previous, script.commands[index - 1]):
+                    yield Mistake(
+                        BLIND_CHECK,
+                        "status-always-zero",
+                        script.at(command),
+                        f"$? is always 0 here, because the last command ends in || {previous.program}",
+                        "set a variable when a check fails, as in || failed=1, and test that variable",
+                    )
+
+
+def _hides_failure(last: Command, closing: Command) -> bool:
+    """``closing`` is ``last`` itself, or the end of the block around it. A conditional block may skip ``last``."""
+    in_branch = any(keyword != "do" for keyword, _ in last.blocks[len(closing.blocks) :])
+    return last.before == "||" and last.program in _PRINTS and not last.output and not in_branch
+
+
+def misleading_requests(container: Container) -> Iterator[Mistake]:
+    for script in container.scripts:
+        for command in script.runs("curl"):
+            yield from _matches_any_body(script, command)
+            if any(re.search(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$", argument) for argument in command.argv):
+                yield Mistake(
+                    BLIND_CHECK,
+                    "alertmanager-api-v1",
+                    script.at(command),
+                    "it sends alerts to /api/v1/alerts, which Alertmanager 0.27 and later answer with 410",
+                    "post to /api/v2/alerts, and add -f so that curl fails if the alert is refused",
+                    "warning",
+                )
+
+
+def _matches_any_body(script: Script, curl: Command) -> Iterator[Mistake]:
+    """An unhealthy API server lists each of its checks, and most lines of that list end in ``ok``."""
+    grep = curl.pipeline[-1]
+    fails = any(re.fullmatch(r"-[a-zA-Z]*f[a-zA-Z]*|--fail", argument) for argument in curl.argv)
+    is_loose = grep.program == "grep" and grep.argv[1:] in (["ok"], ["-q", "ok"])
+    if is_loose and not fails and len(curl.pipeline) == 2 and any(map(_API_HEALTH.search, curl.argv)):
+        yield Mistake(
+            BLIND_CHECK,
+            "matches-unhealthy-response",
+            script.at(curl),
+            "grep finds ok in the response of an unhealthy API server too, which lists the checks that pass",
+            "use curl -f, which fails unless the status is a success, and remove the grep",
+        )
+
+
+def missing_contexts(container: Container) -> Iterator[Mistake]:
+    """A well-known image has no kubeconfig, and the service account's credentials have no context."""
+    if image_of(container) is None or container.mounts or container.may_define("KUBECONFIG"):
+        return
+    for script in container.scripts:
+        if script.is_open or re.search(r"(?i)kubeconfig|\.kube\b|config +set|get-credentials", script.text):
+            continue
+        if command := next((command for command in script.runs("kubectl") if command.option("--context")), None):
+            yield Mistake(
+                BLIND_CHECK,
+                "no-kubeconfig",
+                script.at(command),
+                "kubectl is given --context, but the container has no kubeconfig",
+                "mount a Secret with a kubeconfig that has the contexts, and set KUBECONFIG to its path",
+            )
+
+
+RULES = (escaped_variables, lost_statuses, misleading_requests, missing_contexts)

@@ -1,0 +1,243 @@
+"""Rules for the commands, probes and hooks of any container: missing programs, variables, traces and loops."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.lint import mistakes
+from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, SHELLS
+from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from pytest_k8sha.rules.lint.containers.pods import Container, Script
+    from pytest_k8sha.rules.lint.containers.shell import Command
+
+_INSTALLS = re.compile(
+    r"\b(?:apt(?:-get)?|apk|yum|(?:micro)?dnf|pip3?|dpkg|rpm|chmod|install|ln)\s|\balias \S+=|\bPATH="
+    r"|\b(?:cp|mv|tar|unzip)\s.{0,200}(?:/s?bin|/usr/local)\b"
+)
+"""Any sign that a container gets further programs."""
+_SYSTEM_PATH = re.compile(r"(?:(?:/usr(?:/local)?)?/s?bin/)?[^/]+")
+_PROVIDED = re.compile(
+    r"HOME|HOSTNAME|HOSTTYPE|PATH|(?:OLD)?PWD|IFS|S?RANDOM|SECONDS|LINENO|E?UID|PPID|USER|SHELL|SHLVL|TERM|TMPDIR|TZ|LANG"
+    r"|OPTARG|OPTIND|OSTYPE|REPLY|PIPESTATUS|FUNCNAME|EPOCH\w+|BASH\w*|GOSU_VERSION|_"  # the shell and the image
+    r"|JOB_COMPLETION_INDEX|KUBERNETES_\w+|\w+_SERVICE_(?:HOST|PORT\w*)|\w+_PORT_\d+_\w+"  # Kubernetes
+    r"|AWS_\w+|AZURE_\w+|GOOGLE_\w+|OTEL_\w+|(?i:(?:https?|no)_proxy)"  # common admission webhooks
+)
+_SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KEY|TOKEN)$")
+_SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
+
+
+def missing_programs(container: Container) -> Iterator[Mistake]:
+    """A well-known image runs a program that it does not have. Silent if anything may add programs."""
+    image = image_of(container)
+    if image is None or not container.scripts or "PATH" in container.env:
+        return
+    if any(re.search(r"/s?bin(/|$)|^/usr(/local)?$", mount.path) for mount in container.mounts):
+        return
+    absent = dict.fromkeys(catalogue().programs.difference(image.programs), "") | dict(image.lacks(container))
+    setup = [script for script in container.scripts if script.role in {"command", "postStart"}]
+    if any(script.is_open or _INSTALLS.search(script.text) or _runs_file(script) for script in setup):
+        return
+    for script in container.scripts:
+        if script.shell in absent and not script.is_file:
+            uses = {script.shell: (script.location, True)}
+        else:
+            uses = {}
+            for command in script.commands:
+                if command.program in absent and command.program not in uses and not _is_optional(script, command):
+                    certain = all(keyword in {"{", "$(", "do"} for keyword, _ in command.blocks)
+                    uses[command.program] = script.at(command), certain and command.keyword != "elif"
+        for program, (location, certain) in uses.items():
+            remedy = f"run this step in a container whose image has {program}, or build an image that has it"
+            yield Mistake(
+                mistakes.MISSING_PROGRAM,
+                f"missing-program:{program}",
+                location,
+                f"its {script.role} runs {program}, which the image {container.image} does not contain",
+                f"use {absent[program]}" if absent[program] else remedy,
+                None if certain else "warning",
+            )
+
+
+def _runs_file(script: Script) -> bool:
+    """Whether a script runs another that the linter does not have."""
+    programs = (command.program for command in script.commands if "entrypoint" not in command.program)
+    return any(program.endswith(".sh") or program in SHELLS for program in programs)
+
+
+def _is_optional(script: Script, command: Command) -> bool:
+    """Whether the script may provide the program, tests for it, or has an alternative."""
+    last = command.pipeline[-1]
+    has_fallback = last.operator == "||" and last.next is not None and last.next.program not in {"exit", "echo", ""}
+    return (
+        not _SYSTEM_PATH.fullmatch(command.argv[0])
+        or command.before == "||"
+        or has_fallback
+        or _defines_or_tests(script.text, command.program)
+    )
+
+
+@lru_cache(maxsize=64)  # a script can run one program many times
+def _defines_or_tests(text: str, program: str) -> bool:
+    name = re.escape(program)
+    return bool(re.search(rf"\b(?:command -v|which|type|hash|function) +{name}\b|\b{name} *\(\)", text))
+
+
+def references(container: Container) -> Iterator[Mistake]:
+    """Kubernetes expands ``$(NAME)`` in a variable only from earlier variables, and in a probe only from literals."""
+    earlier = set[str]()
+    for index, variable in enumerate(container.spec.get("env") or []):
+        for name in dict.fromkeys(REFERENCE.findall(variable.get("value", ""))):
+            is_later = name in container.env and name not in earlier and name != variable["name"]
+            if is_later and not container.may_import(name) and not _PROVIDED.fullmatch(name):
+                yield Mistake(
+                    mistakes.NOT_EXPANDED,
+                    f"defined-later:{name}",
+                    container.location / "env" / index / "value",
+                    f"{variable['name']} refers to $({name}), which is defined after it and so is not expanded",
+                    f"move {name} above {variable['name']} in env",
+                )
+        earlier.add(variable["name"])
+    for script in container.scripts:
+        if script.role in PROBES:
+            for name in dict.fromkeys(REFERENCE.findall(" ".join(container.handlers[script.role,]))):
+                if "valueFrom" in container.env.get(name, ()):
+                    yield Mistake(
+                        mistakes.NOT_EXPANDED,
+                        f"empty-in-probe:{name}",
+                        container.location / script.role,
+                        f"its {script.role} refers to $({name}), which the kubelet replaces with an empty string "
+                        "because the variable has valueFrom",
+                        f'run the command with sh -c, and write "${name}"',
+                    )
+        if not script.shell:
+            yield from _without_shell(container, script)
+
+
+def _without_shell(container: Container, script: Script) -> Iterator[Mistake]:
+    """Many programs and entrypoints expand variables themselves, so a container's command must be a known program."""
+    (command,) = script.commands
+    names = [name for name in _SHELL_VARIABLE.findall(" ".join(command.arguments)) if name in container.env]
+    if not names or command.program not in catalogue().programs | {"curl", "wget"} or command.program == "kubectl":
+        return
+    if script.role == "command" and "command" not in container.spec and image_of(container) is None:
+        return
+    name = names[0]
+    yield Mistake(
+        mistakes.NOT_EXPANDED,
+        f"no-shell:{name}",
+        script.location,
+        f"its {script.role} runs {command.program} without a shell, so ${name} is passed as text and not expanded",
+        f"write $({name})" if script.role == "command" else f'run the command with sh -c, and write "${name}"',
+    )
+
+
+def undefined_variables(container: Container) -> Iterator[Mistake]:
+    """An unknown image may set any variable. There, only a variable that another container of the pod takes from a
+    Secret is reported. A ``${NAME}`` outside a script shows that a deployment tool substitutes variables."""
+    image = image_of(container)
+    if any("${" in text for text in (container.image, container.pod.namespace, *container.constants.values())):
+        return
+    for script in container.scripts:
+        if script.is_file or script.is_open or (script.role == "command" and "command" not in container.spec):
+            continue
+        if image is None and len(container.pod.containers) == 1:
+            return
+        skipped = _set_or_tested(script)
+        for command in script.commands:
+            for name in (*command.variables, *command.input_variables):
+                if name in skipped or container.may_define(name) or _PROVIDED.fullmatch(name):
+                    continue
+                skipped.add(name)
+                donors = [c.name for c in container.pod.containers if "secretKeyRef" in _source(c, name)]
+                if image is None and not donors:
+                    continue
+                if (image and re.fullmatch(image.variables, name)) or _is_service_link(container, name):
+                    continue
+                yield Mistake(
+                    mistakes.UNDEFINED,
+                    f"undefined-variable:{name}",
+                    script.at(command),
+                    f"its {script.role} uses ${name}, which "
+                    + (f"only container {donors[0]} defines" if donors else "nothing defines"),
+                    f"add {name} to the env of this container",
+                )
+
+
+def _source(container: Container, name: str) -> dict[str, object]:
+    return container.env.get(name, {}).get("valueFrom") or {}
+
+
+def _set_or_tested(script: Script) -> set[str]:
+    """Returns the variables that a script may set or treats as optional. A name without ``$`` may be assigned, as by
+    ``read`` or ``for``."""
+    names = {name for command in script.runs("[", "[[", "test") for name in command.variables}
+    names.update(re.findall(r"(?<![\w$])(?<!\$\{)\w+", script.text))
+    return names.union(re.findall(r"\$\{(\w+):?[-=?+]", script.text))
+
+
+def _is_service_link(container: Container, name: str) -> bool:
+    """A Service named ``db`` sets ``DB_PORT``."""
+    service = name.removesuffix("_PORT").lower().replace("_", "-")
+    return name.endswith("_PORT") and service in container.pod.scope.by_name("", "Service", container.pod.namespace)
+
+
+def option_state(arguments: Sequence[str], letter: str, name: str) -> bool | None:
+    """Returns whether the arguments of ``set`` or of a shell turn an option on or off; None if they do neither."""
+    state = None
+    for argument, following in zip(arguments, [*arguments[1:], ""], strict=False):
+        is_option = re.fullmatch(r"[-+][a-zA-Z]+", argument)
+        if is_option and ((letter and letter in argument) or ("o" in argument and following == name)):
+            state = argument[0] == "-"
+    return state
+
+
+def logged_secrets(container: Container) -> Iterator[Mistake]:
+    """The output of probes and hooks does not go to the log."""
+    for script in container.scripts:
+        if script.role != "command" or not script.shell or re.search(r"BASH_XTRACEFD|exec +2>", script.text):
+            continue
+        tracing = option_state(script.options, "x", "xtrace")
+        for command in script.commands:
+            if command.program == "set" and (state := option_state(command.argv[1:], "x", "xtrace")) is not None:
+                tracing = state and not command.blocks and command.before not in {"&&", "||"}
+            names = [name for name in command.variables if _SECRET.search(name)] if tracing else []
+            if names := [name for name in names if container.constants.get(name) != ""]:
+                yield Mistake(
+                    mistakes.LOGGED_SECRET,
+                    f"traced-secret:{names[0]}",
+                    script.at(command),
+                    f"the shell option -x writes the value of {names[0]} to the container's log",
+                    "remove -x, or run set +x before this command",
+                )
+                break
+
+
+def endless_loops(container: Container) -> Iterator[Mistake]:
+    """A loop waits for a value to change, but reads it on both sides of its comparison."""
+    for script in container.scripts:
+        for command in script.commands:
+            operands = (
+                [argument for argument in command.argv[1:] if argument not in {"]", "]]"}] if command.keyword else []
+            )
+            if command.program not in {"[", "[[", "test"} or len(operands) != 3 or command.operator != ";":
+                continue
+            repeats = {"while": {"=", "==", "-eq", "-ge", "-le"}, "until": {"!=", "-ne", "-gt", "-lt"}}
+            if operands[0] == operands[2] and "$" in operands[0] and operands[1] in repeats.get(command.keyword, ()):
+                yield Mistake(
+                    mistakes.ENDLESS,
+                    "compares-with-itself",
+                    script.at(command),
+                    "a loop compares an expression with itself, so it ends only if the value changes between the two "
+                    "evaluations",
+                    "save the old value in a variable before the operation starts, and compare with that variable",
+                )
+
+
+RULES = (missing_programs, references, undefined_variables, logged_secrets, endless_loops)

@@ -1,0 +1,164 @@
+"""Rules for servers in well-known images, and for the names by which the members of a StatefulSet find each other."""
+
+from __future__ import annotations
+
+import re
+from posixpath import basename, dirname
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint import mistakes
+from pytest_k8sha.rules.lint.containers.pods import is_within
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.system_rules import image_of, server_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.lint.containers.pods import Container, File
+    from pytest_k8sha.rules.lint.system_rules import Server
+
+INIT_SCRIPTS = "/docker-entrypoint-initdb.d"
+"""Where the entrypoints of database images look for scripts."""
+
+_MEMBER = re.compile(r"(?<![\w.-])([a-z][a-z0-9-]{0,62})-(\d+|\{\d+\.\.\.\d+\})\.([a-z][a-z0-9-]*)(?![\w$({-])")
+
+
+def has_unseen_init_scripts(container: Container) -> bool:
+    """Whether the entrypoint may run scripts that the linter does not have."""
+    mounts = [mount for mount in container.mounts if is_within(mount.path, INIT_SCRIPTS)]
+    return any(not any(file.mount is mount for file in container.files) for mount in mounts)
+
+
+def servers(container: Container) -> Iterator[Mistake]:
+    """Applies the rules of the container's image, and the general ones if it runs the image's server."""
+    if server := server_of(container):
+        for rule in (_bypassed_entrypoint, _unread_files, _data_off_volume, _separate_servers):
+            yield from rule(container, server)
+    for image_rule in image.rules if (image := image_of(container)) else ():
+        yield from image_rule(container)
+
+
+def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Mistake]:
+    """An init container or a hook may do the entrypoint's work."""
+    command = container.spec.get("command")
+    if not command or basename(command[0]) not in server.programs or value_at(container.spec, "lifecycle.postStart"):
+        return
+    if any(other.is_init and other.repository == container.repository for other in container.pod.containers):
+        return
+    names = [name for name in container.env if re.fullmatch(server.entrypoint_variables, name)]
+    if names := [name for name in names if f"$({name})" not in container.text]:
+        yield Mistake(
+            mistakes.IGNORED,
+            "entrypoint-bypassed",
+            container.location / "command",
+            f"command replaces the image's entrypoint, and only the entrypoint reads {', '.join(names)}",
+            "move the command line from command to args" + server.entrypoint_note,
+            "warning" if any(re.search(rf"\$\{{?{name}", container.text) for name in names) else None,  # for a probe
+        )
+
+
+def _unread_files(container: Container, server: Server) -> Iterator[Mistake]:
+    if has_unseen_init_scripts(container):
+        return
+    directories = [*server.config_paths, INIT_SCRIPTS, *filter(None, [server.data_directory(container)])]
+    for file in container.files:
+        remedy = next(
+            (text for name, text in server.config_files.items() if re.fullmatch(name, basename(file.path))), ""
+        )
+        if not remedy or any(is_within(file.path, path) for path in directories) or _is_mentioned(container, file):
+            continue
+        yield Mistake(
+            mistakes.IGNORED,
+            f"file-not-read:{basename(file.path)}",
+            file.mount.location,
+            f"{file.path} is mounted, but the server does not read that path, and no argument names it",
+            remedy.format(path=file.path),
+            "warning" if container.unseen_mounts or container.may_import("") else None,
+        )
+
+
+def _is_mentioned(container: Container, file: File) -> bool:
+    """Whether anything names the file or its directory, or another container may copy it."""
+    if re.search(rf"{re.escape(basename(file.path))}|{re.escape(dirname(file.path))}/?(?![\w./-])", container.text):
+        return True
+    siblings = (other for other in container.pod.containers if other is not container)
+    return any(mount.name == file.mount.name for other in siblings for mount in other.mounts)
+
+
+def _data_off_volume(container: Container, server: Server) -> Iterator[Mistake]:
+    """Applies only if the path of a claim suggests that it is meant for the data."""
+    claims = [mount for mount in container.mounts if "persistentVolumeClaim" in mount.volume]
+    claims = [mount for mount in claims if re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path)]
+    claims = [mount for mount in claims if not re.search(r"backup|dump|log|conf|init|^/etc/", mount.path)]
+    directory = server.data_directory(container) if claims else None
+    if not directory or "$" in directory:
+        return
+    mount, volume = container.mount_of(directory), server.image_volume(container)
+    if mount is None and not any(is_within(claim.path, directory) for claim in claims):
+        message = f"the server keeps its data in {directory}, but the claim is mounted at {claims[0].path}"
+    elif mount in claims and volume and is_within(directory, volume) and not is_within(mount.path, volume):
+        message = f"the image declares the volume {volume}, which containerd mounts over the claim at {mount.path}"
+    else:
+        return
+    target = volume if volume and is_within(directory, volume) else directory
+    yield Mistake(
+        mistakes.DATA_DIRECTORY,
+        "data-not-on-claim",
+        (mount or claims[0]).location,
+        f"{message}, so the data is not on the claim",
+        f"dump any existing data first, then mount the claim at {target}",
+        "warning" if mount else None,
+    )
+
+
+def _separate_servers(container: Container, server: Server) -> Iterator[Mistake]:
+    """Any other container except for an exporter, and any file that the linter does not have, may replicate."""
+    pod = container.pod
+    if pod.replicas < 2 or not server.replication or container.unseen_mounts or container.may_import(""):
+        return
+    if any(other is not container and "exporter" not in other.image for other in pod.containers):
+        return
+    if not re.search(server.replication, f"{pod.text}\n{pod.scope.job_text}", re.IGNORECASE):
+        yield Mistake(
+            mistakes.REPLICATION,
+            "no-replication",
+            Location(pod.owner, ("spec", "replicas")),
+            f"nothing configures replication, so its {pod.replicas} pods are separate servers that do not share writes",
+            "configure replication or use an operator; for a single server, set spec.replicas: 1",
+        )
+
+
+def member_names(container: Container) -> Iterator[Mistake]:
+    """A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names."""
+    pod = container.pod
+    stateful_sets = pod.scope.by_name("apps", "StatefulSet", pod.namespace)
+    if not stateful_sets:
+        return
+    services = pod.scope.by_name("", "Service", pod.namespace)
+    texts = [
+        (container.location / "env" / i / "value", v.get("value", ""))
+        for i, v in enumerate(container.spec.get("env") or [])
+    ]
+    texts += [
+        (container.location / key / i, text)
+        for key in ("command", "args")
+        for i, text in enumerate(container.spec.get(key) or [])
+    ]
+    for location, text in texts:
+        for match in _MEMBER.finditer(text):
+            name, ordinal, service = match.groups()
+            governing = value_at(stateful_sets.get(name), "spec.serviceName")
+            is_own_service = f"{name}-{ordinal}" in services or service == pod.namespace
+            if governing and service != governing and service in services and not is_own_service:
+                yield Mistake(
+                    mistakes.MEMBERS,
+                    f"member-name:{name}",
+                    location.at_line(text.count("\n", 0, match.start())),
+                    f"{match[0]} does not resolve, because StatefulSet {name} has serviceName: {governing}",
+                    f"write {name}-{ordinal}.{governing}",
+                )
+                return
+
+
+RULES = (servers, member_names)

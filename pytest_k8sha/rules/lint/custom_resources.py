@@ -1,0 +1,38 @@
+"""The extension points through which a system tells ``k8sha lint`` what its controllers create."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from pytest_k8sha.rules.workloads.model import Object
+
+
+@dataclass(frozen=True, kw_only=True)
+class PassiveResources:
+    """Custom resources whose controllers create no pods or Services. Any other custom resource may create some that no
+    manifest shows, so the linter does not report a selector that matches nothing in its namespace."""
+
+    api_groups: tuple[str, ...] = ()
+    """Each matches every API group that ends with it."""
+    kinds: tuple[str, ...] = ()
+    """Each matches in any API group."""
+
+
+@dataclass(frozen=True)
+class ManifestAutoscaler:
+    """A custom resource from which a controller generates HorizontalPodAutoscalers."""
+
+    api_group: str
+    kind: str
+    autoscalers: Callable[[Object], list[Object]]
+    """Returns the autoscalers for a manifest, whose fields may have any type."""
+
+
+PASSIVE_RESOURCES: ExtensionPoint[PassiveResources] = ExtensionPoint("passive_resources")
+MANIFEST_AUTOSCALERS: ExtensionPoint[ManifestAutoscaler] = ExtensionPoint("manifest_autoscalers")

@@ -1,0 +1,104 @@
+"""Formats lint results as text, JSON and SARIF 2.1.0."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+
+from pytest_k8sha import __version__
+from pytest_k8sha.core.text import printable
+from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
+    from pytest_k8sha.rules.lint.engine.result import LintResult
+
+
+def line(text: str) -> str:
+    """One line that cannot start a workflow command or an escape sequence. Spaces stay, because it may hold a path."""
+    if text.isprintable() and "::" not in text and "##" not in text:
+        return text  # nearly every line, and much faster
+    return printable(text.replace("\n", " "))
+
+
+def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
+    """Yields each finding with its remedy, then a summary line."""
+    for finding in fixed:
+        where = f"{finding.path}:{finding.line}:{finding.column}"
+        yield line(f"{where}: fixed: {finding.rule.id} {finding.field}: {finding.remedy}")
+    for finding in result.findings:
+        yield line(str(finding))
+        yield line(f"    remedy: {finding.remedy}{' (--fix writes it)' if finding.fixable else ''}")
+    counts = ", ".join(
+        f"{result.count(s)} {s}{'' if result.count(s) == 1 else 's'}" for s in ("error", "warning", "note")
+    )
+    files = f"{result.files} file{'' if result.files == 1 else 's'}"
+    allowed = f", {len(result.allowed)} allowed by comments" if result.allowed else ""
+    yield f"{counts}{allowed} in {result.objects} {result.subject}{'' if result.objects == 1 else 's'} in {files}"
+
+
+def as_dict(result: LintResult, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
+    """Returns the result for JSON output."""
+    return {
+        "tool": result.tool,
+        "version": __version__,
+        "files": result.files,
+        "objects": result.objects,
+        "totals": {severity: result.count(severity) for severity in ("error", "warning", "note")},
+        "exit_code": result.exit_code,
+        "allowed": [finding.as_dict() for finding in result.allowed],
+        "findings": [finding.as_dict() for finding in result.findings],
+        "fixed": [finding.as_dict() for finding in fixed],
+    }
+
+
+def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[str, Any]:
+    """The result as a SARIF 2.1.0 log with one run. Columns count characters; allowed findings are suppressed.
+    ``catalogue`` has the rules of the findings, by default ``result.catalogue()``."""
+    catalogue = catalogue or result.catalogue()
+    index = {rule.id: number for number, rule in enumerate(catalogue)}
+    results = [_result(finding, index[finding.rule.id]) for finding in result.findings]
+    in_source = {"suppressions": [{"kind": "inSource"}]}
+    results += [{**_result(finding, index[finding.rule.id]), **in_source} for finding in result.allowed]
+    invocation: dict[str, Any] = {
+        # GitHub rejects the log of an unsuccessful run, so one unreadable file must not hide the other findings.
+        "executionSuccessful": not result.unreadable or result.objects > 0,
+        "exitCode": result.exit_code,
+    }
+    if len(results) > MAX_RESULTS:
+        message = f"only the {MAX_RESULTS:,} most severe of {len(results):,} findings are listed"
+        invocation["toolExecutionNotifications"] = [sarif_notification("warning", message)]
+        results.sort(key=lambda entry: ("suppressions" in entry, ("error", "warning", "note").index(entry["level"])))
+        del results[MAX_RESULTS:]
+    rules = [_rule(rule) for rule in catalogue]
+    return sarif_log(result.tool, rules, invocation, results, columnKind="unicodeCodePoints")
+
+
+def _rule(rule: Rule) -> dict[str, Any]:
+    return sarif_rule(
+        rule.id,
+        title=rule.title,
+        description=rule.why,
+        help_text=f"Remedy: {rule.remedy}. See {rule.anchor}.",
+        level=rule.severity,
+        properties={"documentation": rule.anchor},
+    )
+
+
+def _result(finding: LintFinding, index: int) -> dict[str, Any]:
+    physical: dict[str, Any] = {"artifactLocation": {"uri": quote(finding.path.replace("\\", "/"))}}
+    if finding.line:
+        physical["region"] = {"startLine": finding.line, "startColumn": finding.column}
+    location: dict[str, Any] = {"physicalLocation": physical}
+    if finding.field:
+        location["logicalLocations"] = [{"fullyQualifiedName": finding.field}]
+    message = f"{finding.field}: {finding.message}" if finding.field else finding.message
+    return {
+        "ruleId": finding.rule.id,
+        "ruleIndex": index,
+        "level": finding.severity,
+        "message": {"text": f"{message}. Remedy: {finding.remedy}."},
+        "locations": [location],
+    }

@@ -1,0 +1,82 @@
+"""The result of a lint run, and the comments that suppress findings."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from functools import cache
+from typing import TYPE_CHECKING, ClassVar
+
+from pytest_k8sha.rules.lint.engine.documents import UNREADABLE
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
+
+BREAKS = "\n", "\r", "\x85", "\u2028", "\u2029"
+"""The line breaks of YAML."""
+
+_ID = r"[A-Z]{3}(?:-[A-Z]{3})?-[0-9]{3}"
+_ALLOW = re.compile(rf"# k8sha: allow ((?:{_ID}[, ]*)+)")
+
+
+@dataclass(slots=True)
+class LintResult:
+    """The findings in a set of files.
+
+    ``objects`` is the number of objects that were checked. ``allowed`` has the findings that a comment
+    ``# k8sha: allow ID`` suppresses, on their line or the line above. They do not affect the exit code.
+    """
+
+    tool: ClassVar[str]
+    subject: ClassVar[str]
+
+    findings: list[LintFinding] = field(default_factory=list)
+    files: int = 0
+    objects: int = 0
+    allowed: list[LintFinding] = field(default_factory=list)
+
+    def count(self, severity: str) -> int:
+        """Returns the number of findings with this severity."""
+        return sum(f.severity == severity for f in self.findings)
+
+    @property
+    def unreadable(self) -> bool:
+        """Whether any file could not be read."""
+        return any(f.rule is UNREADABLE for f in self.findings)
+
+    @property
+    def exit_code(self) -> int:
+        """2 if a file could not be read, 1 if there are errors, otherwise 0."""
+        return 2 if self.unreadable else 1 if self.count("error") else 0
+
+    def catalogue(self) -> list[Rule]:
+        """Returns the rules that a SARIF log lists: by default, those of the findings."""
+        by_id = {f.rule.id: f.rule for f in [*self.findings, *self.allowed]}
+        return [by_id[id_] for id_ in sorted(by_id)]
+
+
+def apart_by_comments(findings: list[LintFinding], lines: list[str]) -> tuple[list[LintFinding], list[LintFinding]]:
+    """Splits findings into those that remain and those that a comment allows. An unreadable file is never allowed."""
+    kept: list[LintFinding] = []
+    allowed: list[LintFinding] = []
+
+    @cache  # a long line can have many findings
+    def allowed_on(number: int) -> set[str]:
+        near = lines[max(number - 2, 0) : number] if number else []
+        # The line above counts only if it has nothing but the comment, which would otherwise apply to two lines.
+        comments = near[-1:] + [above for above in near[:-1] if above.lstrip().startswith("#")]
+        return {id_ for line in comments if (match := _ALLOW.search(line)) for id_ in re.findall(_ID, match[1])}
+
+    for finding in findings:
+        is_allowed = finding.rule.id in allowed_on(finding.line) and finding.rule is not UNREADABLE
+        (allowed if is_allowed else kept).append(finding)
+    return kept, allowed
+
+
+def split(text: str) -> tuple[list[str], str]:
+    """Returns the lines of a text as YAML counts them, without line breaks, and the line break that the text uses."""
+    newline = "\r\n" if "\r\n" in text else "\r" if "\r" in text and "\n" not in text else "\n"
+    plain = text.replace("\r\n", "\n")
+    for sign in BREAKS[1:]:
+        plain = plain.replace(sign, "\n")
+    return plain.split("\n"), newline

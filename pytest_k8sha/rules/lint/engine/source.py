@@ -1,0 +1,78 @@
+"""The files that both linters read and fix: finding them in folders, reading them, and writing them back."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import limits, yaml_io
+from pytest_k8sha.core.errors import EnvironmentFailure, FileProblem, FileProblems
+from pytest_k8sha.core.yaml_io import encoding
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+SUFFIXES = (*yaml_io.SUFFIXES, ".json")
+
+
+@dataclass
+class Listing:
+    """The content of a folder and its subfolders. ``skipped`` has the reason for each path that may hold manifests but
+    is not read; ``problems`` are the folders that cannot be listed."""
+
+    files: list[Path] = field(default_factory=list)
+    skipped: dict[Path, str] = field(default_factory=dict)
+    problems: list[FileProblem] = field(default_factory=list)
+
+
+def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> Listing:
+    """The YAML and JSON files below a folder, and those whose name ``also`` accepts, sorted by path."""
+    result = Listing()
+
+    def unlisted(error: OSError) -> None:
+        result.problems.append(FileProblem(str(error.filename), 0, "", f"cannot be read: {error.strerror}"))
+
+    root = folder.resolve()
+    for parent, folders, names in os.walk(folder, onerror=unlisted):
+        for name in sorted(folders):
+            path = Path(parent, name)
+            if name == "node_modules" or os.path.isfile(path / "pyvenv.cfg"):  # noqa: PTH113 - never raises
+                result.skipped[path] = "installed packages"
+            elif path.is_symlink() and not path.resolve().is_relative_to(root):
+                result.skipped[path] = "symbolic link to a folder"
+            if name == ".git" or path in result.skipped:
+                folders.remove(name)
+        for name in sorted(names):
+            path, lower = Path(parent, name), name.lower()
+            if lower.endswith(SUFFIXES) or also(name):
+                if os.path.isfile(path):  # noqa: PTH113
+                    result.files.append(path)
+                else:
+                    result.skipped[path] = "not a regular file"
+            elif ".yaml." in lower or ".yml." in lower or lower.endswith((".jsonnet", ".cue")):
+                result.skipped[path] = "not named *.yaml, *.yml or *.json"
+    result.files.sort()
+    return result
+
+
+def read(path: Path) -> str:
+    """The text of a file in UTF-8 or UTF-16. Raises `FileProblems` with one problem."""
+    try:
+        return encoding.text_of(path)
+    except OSError as error:
+        problem = FileProblem(str(path), 0, "", f"cannot be read: {error.strerror or error}")
+    except UnicodeDecodeError as error:
+        problem = encoding.undecodable(str(path), error)
+    except MemoryError:
+        problem = FileProblem(str(path), 0, "", limits.OUT_OF_MEMORY)
+    raise FileProblems([problem])
+
+
+def write(path: Path, text: str) -> None:
+    """Replaces the text of a file, and keeps its encoding and byte order mark. Raises `EnvironmentFailure`."""
+    try:
+        path.write_bytes(encoding.encoded_like(text, limits.read_bytes(path)))
+    except OSError as error:
+        raise EnvironmentFailure(f"the file cannot be written: {error.strerror}", value=str(path)) from error

@@ -1,0 +1,105 @@
+"""Reads the input to lint from files, folders and standard input."""
+
+from __future__ import annotations
+
+import io
+import os
+from dataclasses import dataclass, field
+from typing import IO, TYPE_CHECKING
+
+from pytest_k8sha.core import limits
+from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.yaml_io import encoding
+from pytest_k8sha.rules.lint import text_files, unrendered
+from pytest_k8sha.rules.lint.engine import source
+from pytest_k8sha.rules.lint.skipped import Skipped
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+STDIN = "stdin"
+"""The name of standard input in findings."""
+
+
+@dataclass(frozen=True)
+class Text:
+    """One input. ``path`` is its name in findings. ``explicit`` means that the user named this file, not its folder.
+    ``hidden`` means that it is in a hidden folder, or that its name starts with a dot.
+    ``byte_order_mark`` is set only for a configuration file that is not YAML."""
+
+    path: str
+    text: str
+    explicit: bool = True
+    hidden: bool = False
+    byte_order_mark: bool = False
+
+
+@dataclass
+class Texts:
+    """The inputs that were read, unreadable or skipped."""
+
+    texts: list[Text] = field(default_factory=list)
+    problems: list[FileProblem] = field(default_factory=list)
+    skipped: list[Skipped] = field(default_factory=list)
+
+
+def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"") -> Texts:
+    """Reads the files, and the ``*.yaml``, ``*.yml`` and ``*.json`` below the folders; ``-`` stands for ``stdin``."""
+    result = Texts()
+    files: dict[Path, Path] = {}  # each file with the argument that led to it
+    for path in dict.fromkeys(paths):
+        if str(path) == "-":
+            _read_stdin(result, io.BytesIO(stdin) if isinstance(stdin, bytes) else stdin)
+        elif os.path.isdir(path):  # noqa: PTH112 - never raises
+            files |= {file: path for file in _list(result, path) if file not in files}
+        elif os.path.lexists(path):
+            files[path] = path
+        else:
+            result.problems.append(FileProblem(str(path), 0, "", "does not exist"))
+    sources = unrendered.find(files, {file for file, path in files.items() if file == path})
+    real_paths = set()
+    for file, path in files.items():
+        if file in sources.files or (real := os.path.realpath(file)) in real_paths:
+            continue
+        real_paths.add(real)
+        hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
+        try:
+            text = source.read(file)
+            # Decoding drops the mark, so the text of such a file has another size than the file.
+            marked = (
+                text_files.is_known_name(file.name) and file.is_file() and file.stat().st_size != len(text.encode())
+            )
+            result.texts.append(Text(str(file), text, explicit=file == path, hidden=hidden, byte_order_mark=marked))
+        except FileProblems as error:
+            result.problems += error.problems
+    result.problems += sources.problems
+    result.skipped += sources.skipped
+    return result
+
+
+def _list(result: Texts, folder: Path) -> list[Path]:
+    listing = source.listing(folder, also=text_files.is_known_name)
+    result.problems += listing.problems
+    for path, reason in listing.skipped.items():
+        result.skipped.append(Skipped("folder" if os.path.isdir(path) else "file", str(path), reason, str(path)))  # noqa: PTH112
+    if not listing.files and not listing.problems:
+        result.problems.append(FileProblem(str(folder), 0, "", "contains no *.yaml, *.yml or *.json file"))
+    return listing.files
+
+
+def _read_stdin(result: Texts, stream: IO[bytes]) -> None:
+    problem = FileProblem(STDIN, 0, "", "is empty: check whether the command before the pipe failed")
+    text = ""
+    try:
+        text = encoding.decoded(limits.read_stream(stream, STDIN, limits.FILE_SIZE))
+    except UnicodeDecodeError as error:
+        problem = encoding.undecodable(STDIN, error)
+    except FileProblems as error:
+        problem = error.problems[0]
+    except MemoryError:
+        problem = FileProblem(STDIN, 0, "", limits.OUT_OF_MEMORY)
+    if text and not text.isspace():
+        result.texts.append(Text(STDIN, text))
+    else:
+        result.problems.append(problem)

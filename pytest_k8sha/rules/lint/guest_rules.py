@@ -1,0 +1,104 @@
+"""What the systems for guest clusters share: their lint rules, and a check that applies them to a cluster's objects."""
+
+from __future__ import annotations
+
+from ipaddress import ip_network
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import is_being_deleted
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.workloads.objects import display_name
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
+
+    ObjectRule = Callable[[Object, Scope], Iterable[Mistake]]
+    ObjectRules = Mapping[tuple[str, str], Sequence[ObjectRule]]
+    """Rules by the API group and kind of their objects."""
+
+PAGE = "docs/virtual-clusters.md#what-does-the-linter-find"
+
+NOT_CONFINED = Rule(
+    "LNT-091",
+    "warning",
+    "A guest cluster that is not isolated from its host or from other guests",
+    "The guest's administrator can read or change what belongs to the host or to another guest.",
+    "give the guest its own data and credentials, and limit what it creates on the host",
+    page=PAGE,
+)
+UNUSABLE = Rule(
+    "LNT-095",
+    "error",
+    "A guest cluster that its controller rejects or cannot start",
+    "A webhook rejects the object, or it never becomes ready.",
+    "correct the field",
+    page=PAGE,
+)
+FRAGILE = Rule(
+    "LNT-096",
+    "warning",
+    "A guest cluster that is not redundant, or is not repaired",
+    "The loss of one pod or machine stops the guest's API, or the lost machine is not replaced.",
+    "run several replicas, and let the controller replace them",
+    page=PAGE,
+)
+
+
+def at(obj: Object, path: str) -> Location:
+    """Returns the location of a field such as ``spec.replicas``."""
+    return Location(obj, tuple(path.split(".")))
+
+
+def overlapping_ranges(location: Location, pods: Iterable[str], services: Sequence[str]) -> Iterator[Mistake]:
+    """Yields a mistake for each pod range that overlaps a Service range. Raises `ValueError` for an invalid CIDR."""
+    for pod_range in pods:
+        for service_range in services:
+            if ip_network(pod_range, strict=False).overlaps(ip_network(service_range, strict=False)):
+                message = f"the pod range {pod_range} overlaps the Service range {service_range}"
+                remedy = "create the cluster with ranges that do not overlap"
+                yield Mistake(UNUSABLE, "ranges-overlap", location, message, remedy)
+
+
+def for_linter(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:
+    """Returns the rules of the tables as `LintRules.objects`."""
+
+    def rule_for(kind: tuple[str, str]) -> ObjectRule:
+        rules = [rule for table in tables for rule in table.get(kind, ())]
+        return lambda obj, scope: (mistake for rule in rules for mistake in rule(obj, scope))
+
+    return {kind: rule_for(kind) for table in tables for kind in table}
+
+
+def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
+    """Applies the rules to the objects of a cluster, in the API version that it prefers. Raises `NotEvaluated` if there
+    is none."""
+    scope, rules = Scope(cluster.snapshot.of_kind), for_linter(*tables)
+    objects = [(obj, rule) for kind, rule in rules.items() for obj in scope.objects(*kind)]
+    if not objects:
+        raise NotEvaluated(f"there is no {' and no '.join(kind for _, kind in rules)}")
+    for obj, rule in objects:
+        name = display_name(obj)
+        if is_being_deleted(obj):
+            judge.skip(name, "it is being deleted")
+            continue
+        before = len(judge.findings)
+        try:
+            for mistake in rule(obj, scope):
+                judge.bad(name, seen=mistake.message, remedy=mistake.remedy, code=mistake.code)
+        except Inconclusive as reason:
+            judge.unsure(name, str(reason))
+        except NotEvaluated as reason:
+            del judge.findings[before:]  # the mistakes of a skipped object do not count
+            judge.skip(name, str(reason))
+        except ValueError as error:
+            judge.unsure(name, f"a field has an invalid value: {redact_text(error)}")
+        if len(judge.findings) == before:
+            judge.ok(name, "no problems found")

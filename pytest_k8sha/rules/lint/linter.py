@@ -1,0 +1,229 @@
+"""Lints manifests and returns the findings. Nothing is sent to a cluster."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from pathlib import Path
+from typing import TYPE_CHECKING, ClassVar
+
+from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.lint import (
+    api_versions,
+    config_files,
+    fixes,
+    objects,
+    other_commands,
+    rule_runner,
+    rules,
+    skipped,
+    text_files,
+)
+from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
+from pytest_k8sha.rules.lint.manifest_set import ManifestSet, usual_namespace
+from pytest_k8sha.rules.lint.system_rules import rules_for
+from pytest_k8sha.rules.lint.tenants import definitions
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.files import Text, Texts
+    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.skipped import Skipped
+    from pytest_k8sha.rules.workloads.model import Object, RuleResult
+
+NOTHING_EVALUATED = 5
+
+
+@dataclass(slots=True)
+class Result(LintResult):
+    """The result of linting. ``unknown`` holds the check, subject and reason of each inconclusive result. ``skipped``
+    holds the files, releases and objects that no rule checked."""
+
+    tool: ClassVar[str] = "k8sha lint"
+    subject: ClassVar[str] = "object"
+
+    unknown: list[tuple[str, str, str]] = field(default_factory=list)
+    judged: int = 0
+    skipped: list[Skipped] = field(default_factory=list)
+
+    @property
+    def unreadable(self) -> bool:
+        """Whether any input could not be read."""
+        return any(f.rule is objects.UNREADABLE for f in self.findings)
+
+    @property
+    def exit_code(self) -> int:
+        """2 if an input could not be read, 1 if there are errors, 5 if no rule applied to any object, otherwise 0."""
+        if self.unreadable or self.count("error"):
+            return 2 if self.unreadable else 1
+        return 0 if self.judged or self.findings else NOTHING_EVALUATED
+
+
+@garbage_collection.paused()
+def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
+    """Lints the manifests of all texts together. ``namespace`` applies to objects without one, and defaults to that of
+    the other objects. ``strict`` turns warnings into errors."""
+    result = Result(files=len(texts.texts), skipped=list(texts.skipped))
+    findings = [objects.UNREADABLE.finding(p.path, p.line, int(p.line > 0), p.field, p.message) for p in texts.problems]
+    manifest_texts = _without_text_files(texts.texts, result, findings)
+    documents = [_read(text, result) for text in manifest_texts]
+    findings += [fixes.without_untested_edits(finding) for document in documents for finding in document.findings]
+    result.skipped += [entry for document in documents for entry in document.skipped]
+    manifests = [manifest for document in documents for manifest in document.manifests]
+    broken = {finding.path for finding in findings if finding.rule in {objects.UNREADABLE, objects.REFUSED}}
+    broken |= {text.path for text, document in zip(manifest_texts, documents, strict=True) if not document.complete}
+    result.objects = len(manifests) + result.judged
+    by_kind: dict[tuple[str, str], list[Object]] = {}
+    for manifest in manifests:
+        by_kind.setdefault((manifest.group, manifest.kind), []).append(manifest.data)
+        if (manifest.group, manifest.kind) == ("", "ConfigMap"):
+            for key, reason in text_files.unchecked_in(manifest.data).items():
+                name = f"{key} in ConfigMap {manifest.name}"
+                result.skipped.append(replace(manifest.as_skipped(reason), type="file", name=name, kind=""))
+    inputs = rule_runner.Inputs(by_kind, rules_for(text.text for text in manifest_texts))
+    for together, complete in _applied_together(manifests, broken):
+        applied = ManifestSet(together, namespace or usual_namespace(together), complete)
+        findings += _judge(applied, inputs, result)
+    if strict:
+        findings = [replace(f, severity="error") if f.severity == "warning" else f for f in findings]
+    lines = {text.path: split(text.text)[0] for text in texts.texts if "k8sha" in text.text}
+    by_path: dict[str, list[LintFinding]] = {}
+    for finding in findings:
+        by_path.setdefault(finding.path, []).append(finding)
+    for path, file_findings in by_path.items():
+        file_findings.sort(key=lambda f: (f.line, f.column, f.rule.id))
+        result.findings += [finding for finding in file_findings if finding.rule is objects.UNREADABLE]
+        suppressible = [finding for finding in file_findings if finding.rule is not objects.UNREADABLE]
+        kept, allowed = apart_by_comments(suppressible, lines[path]) if path in lines else (suppressible, [])
+        result.findings += kept
+        result.allowed += allowed
+    return result
+
+
+def _without_text_files(texts: Iterable[Text], result: Result, findings: list[LintFinding]) -> list[Text]:
+    """Lints the configuration files that are not YAML, adds their findings, and returns what is left to read."""
+    files, remaining = list[text_files.TextFile](), []
+    for text in texts:
+        extracted, rest = text_files.extract(text.path, text.text)
+        files += [replace(file, byte_order_mark=text.byte_order_mark) for file in extracted]
+        if not extracted or rest.strip():
+            remaining.append(replace(text, text=rest))
+    for file in files:
+        if reason := text_files.why_unchecked(file):
+            result.skipped.append(skipped.Skipped("file", file.name, reason, file.name))
+        else:
+            result.judged += 1
+    findings += text_files.findings_in(files)
+    return remaining
+
+
+def _read(text: Text, result: Result) -> objects.Document:
+    """Reads the manifests of a text, or lints it as the configuration file of a system."""
+    if (findings := config_files.lint_file(text)) is None:
+        return objects.read(text)
+    result.judged += 1
+    return objects.Document(findings=findings)
+
+
+def _applied_together(manifests: Sequence[Manifest], broken: set[str]) -> Iterator[tuple[Sequence[Manifest], bool]]:
+    """Yields the manifests in sets that one cluster can hold, each with whether it is free of ``broken`` files. Two
+    files with the same object are alternatives, such as one per environment. Their folders are then linted separately,
+    and so are the files of a folder that has both."""
+    if _are_distinct(manifests):
+        yield manifests, not broken
+        return
+    folders: dict[Path, list[Manifest]] = {}
+    for manifest in manifests:
+        folders.setdefault(Path(manifest.path).parent, []).append(manifest)
+    broken_folders = {Path(path).parent for path in broken}
+    for folder, members in folders.items():
+        if _are_distinct(members):
+            yield members, folder not in broken_folders
+        else:
+            yield from ((list(group), path not in broken) for path, group in groupby(members, lambda m: m.path))
+
+
+def _are_distinct(manifests: Iterable[Manifest]) -> bool:
+    """Whether no two files have the same object."""
+    paths: dict[tuple[str, str, str, str], str] = {}
+    return all(paths.setdefault((m.group, m.kind, m.namespace, m.name), m.path) == m.path for m in manifests)
+
+
+class _Subjects:
+    """Finds the manifest that a result is about. A subject begins with ``Kind namespace/name``."""
+
+    def __init__(self, manifests: Sequence[Manifest]) -> None:
+        self._by_name: dict[str, Manifest] = {}
+        # Where two API groups have the same kind, such as Service or Gateway, the rules are about Kubernetes' own.
+        for manifest in sorted(manifests, key=lambda m: "." not in m.group or m.group.endswith(".k8s.io")):
+            self._by_name[f"{manifest.kind} {manifest.namespace}/{manifest.name}"] = manifest
+            if not manifest.namespace:
+                self._by_name[f"{manifest.kind} {manifest.name}"] = manifest
+
+    def find(self, subject: str) -> Manifest | None:
+        """Returns the manifest with the longest matching name, because the name of a Role or binding may contain
+        spaces."""
+        while subject:
+            if manifest := self._by_name.get(subject) or self._by_name.get(subject.rstrip(":,")):
+                return manifest
+            subject = subject.rpartition(" ")[0]
+        return None
+
+
+def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> Iterator[LintFinding]:
+    subjects, fixer = _Subjects(applied.manifests), fixes.Fixer(applied)
+    unchecked = {id(manifest): manifest for manifest in applied.manifests}
+    for check, outcome in rules.judge(applied):
+        if outcome.verdict is Verdict.NOT_EVALUATED:
+            continue
+        manifest = subjects.find(outcome.subject) or subjects.find(outcome.name)
+        unchecked.pop(id(manifest), None)
+        if outcome.verdict is Verdict.INCONCLUSIVE:
+            result.unknown.append((check, outcome.subject, outcome.seen))
+            continue
+        result.judged += 1
+        if outcome.verdict is Verdict.FAILED:
+            finding = _finding(manifest, rules.rule_of(check), outcome, applied.manifests[0].path)
+            yield fixer.with_fix(finding, manifest) if manifest else finding
+    stateful = rule_runner.run(applied, inputs)
+    yield from stateful.findings
+    result.unknown += stateful.unknown
+    # A rule about a release does not check what the release deploys.
+    checked = [m for m in stateful.checked if m.kind not in skipped.RELEASES.get(m.group, ())]
+    result.judged += len(checked)
+    for manifest in checked:
+        unchecked.pop(id(manifest), None)
+    for manifest, violations in definitions.custom_resources(applied):
+        yield from violations
+        if unchecked.pop(id(manifest), None):
+            result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
+    for manifest in unchecked.values():
+        if (manifest.group, manifest.kind) in rules.READ_BY_RULES:
+            continue
+        if f"{manifest.kind} {manifest.namespace}/{manifest.name}" in applied.inventory.indexes.template_users:
+            continue  # checked as the template of a Rollout
+        validated = api_versions.class_of(str(manifest.data["apiVersion"]), manifest.kind)
+        validated = validated if manifest.kind != "CustomResourceDefinition" else ""
+        reason = other_commands.reason_for(manifest) or (skipped.FIELDS_ONLY if validated else skipped.NO_RULE)
+        result.skipped.append(manifest.as_skipped(reason))
+
+
+def _finding(manifest: Manifest | None, rule: Rule, outcome: RuleResult, first_path: str) -> LintFinding:
+    """Builds a finding. A result without a manifest, such as for a namespace, is reported for the first file."""
+    line, column = manifest.node(outcome.field or "metadata.name")[0].key_place if manifest else (0, 0)
+    source = f" (from {manifest.source})" if manifest and manifest.source else ""
+    return LintFinding(
+        manifest.path if manifest else first_path,
+        line,
+        column,
+        rule,
+        rule.severity,
+        outcome.field,
+        f"{outcome.subject}: {outcome.seen}{source}",
+        outcome.remedy or rule.remedy,
+        code=outcome.code,
+    )

@@ -1,0 +1,208 @@
+"""Builds the `Inventory` of a set of manifests for the rules, and tracks what the manifests cannot show."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.lint import kinds
+from pytest_k8sha.rules.lint.custom_resources import MANIFEST_AUTOSCALERS, PASSIVE_RESOURCES
+from pytest_k8sha.rules.lint.engine import structure
+from pytest_k8sha.rules.lint.engine.finding import Report
+from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.workloads.custom_kinds import WORKLOAD_KINDS, by_group_and_kind, controller_labels
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.rules.workloads.workload import KINDS, has_template
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
+    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
+    from pytest_k8sha.rules.workloads.model import Object
+
+DEFAULT = "default"
+
+QUIET_GROUPS = ("external-secrets.io", "bitnami.com", "k8sha.dev")
+QUIET_KINDS = frozenset(["GrafanaDashboard"])
+"""Custom resources that create no pods or Services, in addition to the `PASSIVE_RESOURCES` of the systems."""
+
+CLUSTER_SCOPED = frozenset(
+    [
+        "Namespace",
+        "ClusterRole",
+        "ClusterRoleBinding",
+        "CustomResourceDefinition",
+        "PersistentVolume",
+        "StorageClass",
+        "PriorityClass",
+        "IngressClass",
+        "ValidatingWebhookConfiguration",
+        "MutatingWebhookConfiguration",
+        "ValidatingAdmissionPolicy",
+        "ValidatingAdmissionPolicyBinding",
+        "APIService",
+        "RuntimeClass",
+        "CSIDriver",
+        "ClusterConfiguration",
+    ]
+)
+
+
+@dataclass
+class ManifestSet:
+    """The manifests that are applied together. ``namespace`` applies to objects without one. ``complete`` is false if
+    an object could not be read, since it might be the one that a rule looks for."""
+
+    manifests: Sequence[Manifest]
+    namespace: str
+    complete: bool = True
+    inventory: Inventory = field(default_factory=Inventory)
+    foreign: set[str] = field(default_factory=set)
+    """Namespaces with custom resources whose controllers may create pods and Services."""
+
+    def __post_init__(self) -> None:
+        pods: list[Object] = []
+        custom_workloads: dict[WorkloadKind, list[Object]] = {}
+        inventory = self.inventory
+        lists = {
+            "Service": inventory.services,
+            "PodDisruptionBudget": inventory.budgets,
+            "HorizontalPodAutoscaler": inventory.autoscalers,
+            "LimitRange": inventory.limits,
+            "Ingress": inventory.ingresses,
+        }
+        for manifest in self.manifests:
+            obj = manifest.data
+            if manifest.kind not in CLUSTER_SCOPED:
+                obj["metadata"].setdefault("namespace", self.namespace)
+            obj["metadata"].setdefault("name", manifest.name)
+            custom, group_kind = _is_custom(manifest), (manifest.group, manifest.kind)
+            if manifest.kind in KINDS and not custom:
+                inventory.workloads.append(Workload(obj))
+            elif custom and (workload_kind := by_group_and_kind().get(group_kind)) and _is_valid(manifest):
+                custom_workloads.setdefault(workload_kind, []).append(obj)
+            elif manifest.kind != "Job" and has_template(obj) and _is_valid(manifest):
+                inventory.workloads.append(Workload(obj))
+            elif manifest.kind in lists and not custom:
+                lists[manifest.kind].append(obj)
+            elif manifest.kind == "Pod":
+                pods.append(obj)
+            elif custom and (autoscaler_kind := _autoscaler_kind(manifest)):
+                inventory.autoscalers += autoscaler_kind.autoscalers(obj)
+            elif template := _template(obj):
+                pods.append(_pod(obj, template))
+            elif custom and not _is_passive(manifest):
+                self.foreign.add(manifest.namespace)
+        for entry, objects in custom_workloads.items():
+            inventory.workloads = entry.add_workloads(inventory.workloads, objects)
+            resolved = {id(workload.obj) for workload in inventory.workloads}
+            self.foreign |= {obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved}
+        by_kind: dict[tuple[str, str], list[Object]] = {}
+        for manifest in self.manifests:
+            by_kind.setdefault((manifest.group, manifest.kind), []).append(manifest.data)
+        inventory.objects = lambda group, kind: by_kind.get((group, kind), [])
+        inventory.pods = pods  # this assignment makes the inventory rebuild its indexes
+
+    def of_kind(self, *kinds: str) -> list[Manifest]:
+        return [manifest for manifest in self.manifests if manifest.kind in kinds]
+
+    def shows_pods(self, namespace: str) -> bool:
+        """Whether the manifests seem to have all pods of a namespace."""
+        some = self.inventory.indexes.workloads[namespace] or self.inventory.indexes.pods[namespace]
+        return bool(some) and self.complete and namespace not in self.foreign
+
+    def later_labels(self, namespace: str, selector: Mapping[str, Any]) -> list[str]:
+        """Returns the selector labels that no template has, but that pods may get at run time: from their controller,
+        from a program that may patch pods (as a database labels its leader), or from one that creates its own pods.
+        Empty if such labels are not why the selector matches nothing."""
+        match_labels = (
+            selector.get("matchLabels") or {} if {"matchLabels", "matchExpressions"} & {*selector} else selector
+        )
+        indexes = self.inventory.indexes
+        label_indexes = indexes.template_labels(namespace), indexes.pod_labels(namespace)
+        later = [key for key in match_labels if not any(index.has_key(key) for index in label_indexes)]
+        stable_labels = {key: value for key, value in match_labels.items() if key not in later}
+        if not stable_labels and "create" in self._verbs_on_pods:
+            return later
+        stable = {"matchLabels": stable_labels} if stable_labels else None
+        if not any(next(index.select(stable), None) for index in label_indexes):
+            return []
+        return later if self._verbs_on_pods - {"create"} or controller_labels().issuperset(later) else []
+
+    @cached_property
+    def _verbs_on_pods(self) -> set[str]:
+        """The verbs with which the roles allow creating or changing pods."""
+        rules = [rule for role in self.of_kind("Role", "ClusterRole") for rule in role.data.get("rules") or []]
+        verbs = ("create", "patch", "update")
+        return {verb for rule in rules for verb in verbs if Rule.of(rule).matches(Pair(verb, "", "pods"))}
+
+    def shows_services(self, namespace: str) -> bool:
+        """Whether the manifests seem to have all Services of a namespace."""
+        return bool(self.inventory.indexes.services[namespace]) and self.complete and namespace not in self.foreign
+
+
+def usual_namespace(manifests: Iterable[Manifest]) -> str:
+    """Returns the namespace for objects without one. Charts omit it from some templates, but install all into one
+    namespace. So if the workloads and their Services name exactly one, it is used; otherwise ``default``."""
+    usual = {*KINDS, "Service", "PodDisruptionBudget", "HorizontalPodAutoscaler", "Ingress"}
+    names = Counter(
+        m.namespace
+        for m in manifests
+        if m.namespace and (m.kind in usual or (_is_custom(m) and any(m.kind == e.kind for e in WORKLOAD_KINDS)))
+    )
+    return next(iter(names)) if len(names) == 1 else DEFAULT
+
+
+def _is_custom(manifest: Manifest) -> bool:
+    """Whether the object is a custom resource. The systems are loaded only if there is one."""
+    return "." in manifest.group and not manifest.group.endswith(".k8s.io")
+
+
+def _autoscaler_kind(manifest: Manifest) -> ManifestAutoscaler | None:
+    key = manifest.group, manifest.kind
+    return next((entry for entry in MANIFEST_AUTOSCALERS if (entry.api_group, entry.kind) == key), None)
+
+
+def _is_passive(manifest: Manifest) -> bool:
+    """Whether a custom resource is known to create no pods or Services."""
+    if manifest.kind in QUIET_KINDS or manifest.group.endswith(QUIET_GROUPS):
+        return True
+    return any(manifest.kind in entry.kinds or manifest.group.endswith(entry.api_groups) for entry in PASSIVE_RESOURCES)
+
+
+def _is_valid(manifest: Manifest) -> bool:
+    """Whether the fields that a custom resource shares with a Deployment have the types that the rules expect."""
+    report, spec = Report(manifest.path), manifest.data.get("spec")
+    if not isinstance(spec, dict) or not isinstance(spec.get("replicas", 1), int):
+        return False
+    shapes = {"template": "V1PodTemplateSpec", "selector": "V1LabelSelector"}
+    for name in shapes.keys() & spec.keys():
+        structure.check(report, manifest.node(f"spec.{name}")[0], kinds.shape_of(shapes[name]))
+    return all(finding.rule in {structure.UNKNOWN, structure.EMPTY} for finding in report.findings)
+
+
+def _template(obj: Object) -> Object:
+    """Returns the pod template of an object of any kind, such as a Job or a CronJob; empty without one."""
+    spec = obj.get("spec")
+    spec = spec if isinstance(spec, dict) else {}
+    if isinstance(job := spec.get("jobTemplate"), dict):
+        spec = job.get("spec") or {}
+    template = spec.get("template")
+    shown = isinstance(template, dict) and isinstance(template.get("spec"), dict) and template["spec"].get("containers")
+    return template if isinstance(template, dict) and shown else {}
+
+
+def _pod(obj: Object, template: Object) -> Object:
+    """Returns the pod that the object's controller would create."""
+    owner = {"kind": "Job" if obj["kind"] == "CronJob" else obj["kind"], "name": obj["metadata"]["name"]}
+    meta = {
+        "name": obj["metadata"]["name"],
+        "namespace": obj["metadata"]["namespace"],
+        "labels": (template.get("metadata") or {}).get("labels") or {},
+        "ownerReferences": [{**owner, "controller": True}],
+    }
+    return {"kind": "Pod", "metadata": meta, "spec": template["spec"]}

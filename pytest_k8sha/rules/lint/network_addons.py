@@ -1,0 +1,210 @@
+"""The lint rules that network add-ons share, and how their checks apply the same rules to a cluster."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.containers.pods import PROBES, Pod, Scope
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.workloads.objects import display_name
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.rules.workloads.objects import Object
+
+    ObjectRule = Callable[[Object, Scope], Iterable[Mistake]]
+
+
+def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
+    return Rule(id_, severity, title, why, remedy, page="docs/network-addons.md#what-does-the-linter-find")
+
+
+REJECTED = _rule(
+    "LNT-045",
+    "error",
+    "A setting that the network add-on rejects",
+    "The agents do not start, or the object is not accepted. Running agents fail only at their next restart.",
+    "correct the setting",
+)
+NO_EFFECT = _rule(
+    "LNT-046",
+    "warning",
+    "A setting of the network add-on that has no effect",
+    "The add-on starts without an error, and runs with its defaults.",
+    "use the setting that the add-on reads",
+)
+NEVER_READY = _rule(
+    "LNT-047",
+    "error",
+    "A pod of the network add-on that cannot become ready",
+    "Nodes without a ready network add-on run no pods.",
+    "correct the pod template",
+)
+NOT_REDUNDANT = _rule(
+    "LNT-048",
+    "warning",
+    "A component of the network add-on that does not tolerate a loss or an update",
+    "While it is down, new nodes, pods or policies wait for it.",
+    "run several replicas, and let an update replace one at a time",
+)
+BAD_POOL = _rule(
+    "LNT-049",
+    "error",
+    "An address pool that cannot be used",
+    "New pods get no address, or one that is already in use.",
+    "correct the pool",
+)
+NO_ROUTES = _rule(
+    "LNT-050",
+    "error",
+    "A routing configuration that distributes no routes",
+    "Pods on different nodes cannot reach each other, or Services cannot be reached from outside.",
+    "correct the peers or the encapsulation",
+)
+INVALID_POLICY = _rule(
+    "LNT-051",
+    "error",
+    "A policy that the network add-on rejects",
+    "The add-on ignores the whole policy, although the API server may accept it.",
+    "correct the rule",
+)
+UNUSED_POLICY = _rule(
+    "LNT-052",
+    "warning",
+    "A policy of the network add-on, or a part of one, that matches nothing",
+    "The pods that it was written for are not protected, or not allowed.",
+    "correct the selector",
+)
+NOT_SHARED = _rule(
+    "LNT-053",
+    "error",
+    "A cluster or a Service that cannot take part in a mesh of clusters",
+    "Requests stay in their own cluster, and fail when its pods do.",
+    "correct the name, the ID or the annotation",
+)
+
+NOT_READY_TAINT = "node.kubernetes.io/not-ready"
+LOOPBACK = ("localhost", "127.0.0.1", "::1")
+RELEASE_KINDS = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application"))
+INLINE_VALUES = {"spec.chart.spec.chart": "spec.values", "spec.source.chart": "spec.source.helm.valuesObject"}
+"""The fields in which releases name their chart, each with the field of its values."""
+
+
+class ClusterScope(Scope):
+    """The objects of a cluster, of the ``kinds`` that a check may read. Unlike manifests, it shows what is missing.
+    Of the ConfigMaps, it has only those with the name ``config_map``."""
+
+    def __init__(self, cluster: Cluster, kinds: Collection[str], config_map: str = "") -> None:
+        @cache
+        def objects(group: str, kind: str) -> list[Object]:
+            if kind == "ConfigMap" and config_map:
+                return cluster.resource("v1", kind).list(fields=f"metadata.name={config_map}")
+            served = next((each for each in cluster.kinds if (each.group, each.kind) == (group, kind)), None)
+            return cluster.resource(served.api_version, kind).list() if served and kind in kinds else []
+
+        super().__init__(objects)
+
+
+def is_cluster(scope: Scope) -> bool:
+    return isinstance(scope, ClusterScope)
+
+
+def certainty(scope: Scope) -> Severity:
+    """Returns the severity of a mistake that depends on a missing object, which may be in other manifests."""
+    return "error" if is_cluster(scope) else "warning"
+
+
+def judge_object(judge: Judge, obj: Object, scope: Scope, rule: ObjectRule, also: Collection[Rule] = ()) -> None:
+    """Reports the errors of an object, and its mistakes of the rules in ``also``."""
+    name = display_name(obj)
+    try:
+        mistakes = [m for m in rule(obj, scope) if m.effective_severity == "error" or m.rule in also]
+    except (AttributeError, LookupError, TypeError, ValueError) as error:
+        judge.unsure(name, f"a field has an unexpected type: {redact_text(error)}")
+        return
+    for mistake in mistakes:
+        judge.bad(name, seen=mistake.message, remedy=mistake.remedy, code=mistake.code)
+    if not mistakes:
+        judge.ok(name, "no rule found an error")
+
+
+def value_of(at: Location) -> Any:
+    """Returns the value at a location whose path has only keys; None if there is none."""
+    return value_at(at.obj, ".".join(map(str, at.path))) if at.path else at.obj
+
+
+def release_rule(chart: str, rule: Callable[[Location, Scope], Iterable[Mistake]]) -> ObjectRule:
+    """Returns a rule for releases, which applies ``rule`` to the inline values of a chart."""
+
+    def apply(release: Object, scope: Scope) -> Iterator[Mistake]:
+        for name, values in INLINE_VALUES.items():
+            if value_at(release, name) == chart and isinstance(value_at(release, values), dict):
+                yield from rule(Location(release, tuple(values.split("."))), scope)
+
+    return apply
+
+
+def container_of(workload: Object, scope: Scope, name: str) -> Container | None:
+    """Returns a container of a Deployment or DaemonSet by its name."""
+    if any(container["name"] == name for container in value_at(workload, "spec.template.spec.containers") or ()):
+        return next(c for c in Pod(Location(workload, ("spec", "template")), scope).containers if c.name == name)
+    return None
+
+
+def probe_mistakes(container: Container, port: int | None, *, loopback: bool) -> Iterator[Mistake]:
+    """Compares the HTTP probes with the program's health endpoint. ``port`` is None if it is unknown."""
+    for role in PROBES:
+        request, at = value_at(container.spec, f"{role}.httpGet") or {}, container.location / role / "httpGet"
+        if port and isinstance(request.get("port"), int) and request["port"] != port:
+            message = f"its {role} asks port {request['port']}, but the health endpoint is on port {port}"
+            yield Mistake(NEVER_READY, f"wrong-probe-port:{role}", at / "port", message, f"set the port to {port}")
+        if request and loopback and not request.get("host"):
+            message = f"its {role} goes to the pod's address, but the health endpoint listens only on loopback"
+            yield Mistake(NEVER_READY, f"probe-not-on-loopback:{role}", at, message, "set httpGet.host to 127.0.0.1")
+
+
+def deployment_mistakes(pod: Pod, need: str) -> Iterator[Mistake]:
+    """Checks a Deployment that the agents depend on. ``need`` says how, such as ``wait for it``."""
+    at = pod.location / "spec"
+    if not pod.spec.get("hostNetwork"):
+        message = f"it needs the pod network, but the agents that provide that network {need}"
+        yield Mistake(NEVER_READY, "no-host-network", at, message, "set hostNetwork: true", "warning")
+    if not any(_tolerates_not_ready(toleration) for toleration in pod.spec.get("tolerations") or ()):
+        message = f"it cannot be scheduled on a new cluster: no node is ready before the agents are, and they {need}"
+        remedy = f"add a toleration with key: {NOT_READY_TAINT} and operator: Exists"
+        yield Mistake(NEVER_READY, "not-ready-not-tolerated", at / "tolerations", message, remedy, "warning")
+    strategy = value_at(pod.owner, "spec.strategy") or {}
+    unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
+    is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
+    if pod.spec.get("hostNetwork") and is_rolling and pod.replicas and not scaled(unavailable, pod.replicas, up=False):
+        yield Mistake(
+            NOT_REDUNDANT,
+            "update-needs-spare-node",
+            Location(pod.owner, ("spec", "replicas")),
+            f"an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
+            f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}",
+            "set spec.strategy.rollingUpdate.maxUnavailable to 1",
+        )
+
+
+def _tolerates_not_ready(toleration: Object) -> bool:
+    matches_key = toleration.get("key") == NOT_READY_TAINT or not toleration.get("key")
+    return matches_key and toleration.get("effect", "") in {"", "NoSchedule"}
+
+
+def unknown_fields(fields: Object, allowed: Collection[str], at: Location, rule: Rule) -> Iterator[Mistake]:
+    """On a cluster, the API server has removed them. A later release may add a field, so these are warnings."""
+    for name in fields:
+        if name not in allowed:
+            remedy = f"remove it, or use one of {', '.join(sorted(allowed))}"
+            yield Mistake(rule, f"unknown-field:{name}", at / name, f"there is no field {name} here", remedy, "warning")

@@ -1,0 +1,96 @@
+"""The lint rules that the systems for load balancers, addresses and DNS share."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules import address_ranges
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.mistakes import Mistake
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from pytest_k8sha.rules.address_ranges import AddressRange
+    from pytest_k8sha.rules.lint.engine.finding import Severity
+    from pytest_k8sha.rules.lint.mistakes import Location
+
+
+def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
+    return Rule(id_, severity, title, why, remedy, page="docs/load-balancers.md#what-does-the-linter-find")
+
+
+RANGES = _rule(
+    "LNT-055",
+    "error",
+    "Address ranges that are invalid or overlap",
+    "Packets for an address in both ranges reach only one of its owners.",
+    "use separate ranges",
+)
+CONTROL_PLANE = _rule(
+    "LNT-056",
+    "warning",
+    "A control plane configuration that does not do what it says",
+    "The mistake shows only when a member is lost, or when the audit log is needed.",
+    "correct the setting",
+)
+SYNTAX = _rule(
+    "LNT-057",
+    "error",
+    "A load balancer configuration that its program rejects or ignores",
+    "The program does not start, or starts without that part.",
+    "correct the line",
+)
+BACKENDS = _rule(
+    "LNT-058",
+    "warning",
+    "A load balancer that cannot tell healthy servers from failed ones",
+    "A share of all requests fails for as long as one server is down.",
+    "list every server, and check /readyz",
+)
+VIRTUAL_ADDRESS = _rule(
+    "LNT-059",
+    "warning",
+    "A virtual address that does not move, or that has two holders",
+    "Clients keep connecting to a host whose proxy is dead.",
+    "track the proxy, and configure all hosts alike",
+)
+PASSWORD = _rule(
+    "LNT-060",
+    "warning",
+    "A load balancer password that protects less than it seems to",
+    "Any user on the network can read the state of the servers, or change it.",
+    "use a random password, and listen on a management address",
+)
+DNS_RECORD = _rule(
+    "LNT-061",
+    "error",
+    "A DNS record that is not published as intended",
+    "The name leads to only one cluster, or keeps leading to a lost one.",
+    "give each cluster a set identifier, a routing policy and a health check",
+)
+POOL = _rule(
+    "LNT-062",
+    "error",
+    "A load balancer address that cannot be assigned or reached",
+    "The Service stays pending, or no packet reaches its address.",
+    "request an address of a pool that is advertised",
+)
+
+
+def range_mistakes(
+    ranges: Iterable[tuple[AddressRange, Location]], neighbours: Iterable[AddressRange]
+) -> Iterator[Mistake]:
+    """Reports each range that is invalid, or overlaps a range with another purpose in the same cluster."""
+    earlier = list(neighbours)
+    for entry, location in ranges:
+        if not entry.networks:
+            yield Mistake(RANGES, "invalid-range", location, f"{entry.value!r} is not an address range", _FORM)
+        for other in earlier:
+            if address_ranges.overlaps_within([entry, other]):
+                message = f"the {address_ranges.NOUNS[entry.purpose]} {entry.value} overlaps the {other}"
+                yield Mistake(RANGES, "ranges-overlap", location, message, "use separate ranges")
+        earlier.append(entry)
+
+
+_FORM = "write an address and a prefix length, such as 10.1.0.0/16"

@@ -1,0 +1,72 @@
+"""Findings about manifests as text for people, and as JSON and SARIF 2.1.0 for programs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.lint import rules
+from pytest_k8sha.rules.lint.engine import output
+from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
+from pytest_k8sha.rules.lint.linter import NOTHING_EVALUATED
+from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.linter import Result
+    from pytest_k8sha.rules.lint.skipped import Skipped
+
+NAMED = 5
+"""How many names a line about skipped input lists."""
+
+
+def text(result: Result, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
+    """Yields the text output: each finding with its remedy, the totals, and what was not checked."""
+    yield from output.text(result, fixed)
+    yield from map(output.line, _not_checked(result))
+
+
+def _not_checked(result: Result) -> Iterator[str]:
+    yield from _skipped_lines(result.skipped)
+    if result.exit_code == NOTHING_EVALUATED:
+        yield "nothing was checked: no rule applies to any of the objects"
+    if result.unknown:
+        count = len(result.unknown)
+        plural = "s" if count > 1 else ""
+        yield f"{count} result{plural} unknown from the manifests alone: --format json gives the reasons"
+    if result.judged:
+        yield f"not checked, because they need a cluster: {', '.join(rules.NEED_A_CLUSTER)}"
+
+
+def _skipped_lines(skipped: Sequence[Skipped]) -> Iterator[str]:
+    """One line for each type and reason. Objects are counted by kind."""
+    groups: dict[tuple[str, str], Counter[str]] = {}
+    for entry in skipped:
+        name = entry.kind if entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY} else entry.name
+        groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
+    for (type_, reason), names in groups.items():
+        listed = ", ".join(name if count == 1 else f"{name} ({count})" for name, count in names.most_common(NAMED))
+        remainder = f" and {len(names) - NAMED} more in --format json" if len(names) > NAMED else ""
+        yield f"not checked: {names.total()} {type_}{'s' if names.total() > 1 else ''} ({reason}): {listed}{remainder}"
+
+
+def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
+    """Returns the result as JSON data."""
+    unknown = [{"rule": rule, "subject": subject, "reason": reason} for rule, subject, reason in result.unknown]
+    return {
+        **output.as_dict(result, fixed),
+        "skipped": [asdict(entry) for entry in result.skipped],
+        "unknown": unknown,
+        "need_a_cluster": rules.NEED_A_CLUSTER,
+    }
+
+
+def sarif(result: Result) -> dict[str, Any]:
+    """Returns the result as a SARIF log, with the rules of its findings. Notifications name what was not checked."""
+    log = output.sarif(result)
+    notifications = [sarif_notification("note", line) for line in _not_checked(result)]
+    log["runs"][0]["invocations"][0].setdefault("toolExecutionNotifications", []).extend(notifications)
+    return log

@@ -1,0 +1,21 @@
+"""Checks the routes in manifests, for the APIs that can replace an Ingress."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.workloads.model import RuleResult
+
+ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[RuleResult]]] = ExtensionPoint("route_linters")
+
+
+def references(applied: ManifestSet) -> Iterator[RuleResult]:
+    """Checks that the routes in the manifests refer to objects that exist."""
+    for linter in ROUTE_LINTERS:
+        yield from linter(applied)

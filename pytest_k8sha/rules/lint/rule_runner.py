@@ -1,0 +1,121 @@
+"""Applies the rules of this package to a set of manifests."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.lint import text_files
+from pytest_k8sha.rules.lint.api_versions import class_of
+from pytest_k8sha.rules.lint.config_files import lint_config_map
+from pytest_k8sha.rules.lint.containers import backups, container_spec, health_checks, kubectl, scripts, servers
+from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.tenants.objects import TENANT_RULES
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from pytest_k8sha.rules.lint.containers.pods import Pod
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.system_rules import LintRules
+    from pytest_k8sha.rules.workloads.objects import Object
+
+CONTAINER_RULES = (
+    *scripts.RULES,
+    backups.backup_jobs,
+    *kubectl.RULES,
+    *servers.RULES,
+    *health_checks.RULES,
+    *container_spec.RULES,
+)
+
+
+@dataclass(frozen=True)
+class Inputs:
+    """The objects of all inputs, including those that are not applied together, and the systems' rules for them."""
+
+    by_kind: Mapping[tuple[str, str], list[Object]]
+    rules: Sequence[LintRules]
+
+
+@dataclass
+class Outcome:
+    """``checked`` has the manifests that a rule was applied to, and ``unknown`` the rule, subject and reason for what
+    could not be evaluated."""
+
+    findings: list[LintFinding] = field(default_factory=list)
+    checked: list[Manifest] = field(default_factory=list)
+    unknown: list[tuple[str, str, str]] = field(default_factory=list)
+
+
+def mistakes_of(pod: Pod) -> Iterator[Mistake]:
+    return (mistake for container in pod.containers for rule in CONTAINER_RULES for mistake in rule(container))
+
+
+def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
+    scope = Scope(applied.inventory.objects, lambda group, kind: inputs.by_kind.get((group, kind), []))
+    outcome, mistakes = Outcome(), list["Mistake"]()
+    manifests = {id(manifest.data): manifest for manifest in applied.manifests}
+    for pod in scope.pods:
+        mistakes += mistakes_of(pod)
+        manifest = manifests[id(pod.owner)]
+        if any(container.scripts for container in pod.containers):
+            outcome.checked.append(manifest)
+        for container in pod.containers:
+            for script in container.scripts:
+                if not script.commands and script.text.strip():
+                    reason = f"the linter cannot parse the shell script of its {script.role}"
+                    outcome.unknown.append(("LNT-006", _subject(manifest, container.name), reason))
+    for entry in (TENANT_RULES, *inputs.rules):
+        for (group, kind), rule in entry.objects.items():
+            for obj in scope.objects(group, kind):
+                manifest = manifests[id(obj)]
+                try:
+                    mistakes += rule(obj, scope)
+                except (AttributeError, LookupError, TypeError, ValueError):  # no schema validates custom resources
+                    outcome.unknown.append(("LNT-014", _subject(manifest), "a field has an unexpected type"))
+                if "." in group and not class_of(obj["apiVersion"], kind):  # a custom resource
+                    outcome.checked.append(manifest)
+    for config_map in scope.objects("", "ConfigMap"):
+        if (embedded := lint_config_map(config_map, scope)) is not None:
+            mistakes += embedded
+            outcome.checked.append(manifests[id(config_map)])
+    config_maps, in_text_files = text_files.lint_config_maps(scope.objects("", "ConfigMap"))
+    mistakes += in_text_files
+    outcome.checked += [manifests[id(config_map)] for config_map in config_maps]
+    outcome.checked += [manifests[id(mistake.location.obj)] for mistake in mistakes]
+    findings = (_finding(mistake, manifests[id(mistake.location.obj)]) for mistake in mistakes)
+    outcome.findings = list(dict.fromkeys(findings))  # several containers may run one script of a ConfigMap
+    return outcome
+
+
+def _subject(manifest: Manifest, container: str = "") -> str:
+    name = f"{manifest.kind} {manifest.namespace}/{manifest.name}".replace(" /", " ", 1)
+    return f"{name} container {container}" if container else name
+
+
+def _finding(mistake: Mistake, manifest: Manifest) -> LintFinding:
+    """In a literal block, the finding has the line within the text."""
+    location, node = mistake.location, manifest.root
+    for step in location.path:
+        if (child := node.child(step)) is None:
+            break
+        node = child
+    line, column = node.key_place
+    if location.line is not None and node.style == "|":
+        line, column = node.place[0] + 1 + location.line, 1
+    source = f" (from {manifest.source})" if manifest.source else ""
+    return LintFinding(
+        manifest.path,
+        line,
+        column,
+        mistake.rule,
+        mistake.effective_severity,
+        node.field.removeprefix(manifest.root.field).removeprefix("."),
+        f"{_subject(manifest, location.container)}: {mistake.message}{source}",
+        mistake.remedy,
+        code=mistake.code,
+    )

@@ -1,0 +1,58 @@
+"""Findings about a Secret name the line and the type of a value, and never the value."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.lint.engine import structure
+from pytest_k8sha.rules.lint.engine.finding import LintFinding
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+
+_NOT_A_KEY = re.compile(r"[^-.\w/\[\]]")
+"""Without a space after the colon, YAML reads ``password:secret`` in braces as one key."""
+_NOT_BASE64 = re.compile(r"[^A-Za-z0-9+/=\r\n]")
+_REPLACED = re.compile(r"\$|\{\{|<path:|^ref\+")
+
+
+def without_values(findings: list[LintFinding], root: Node) -> list[LintFinding]:
+    """Returns the findings about the fields of a Secret, without its values."""
+    nodes = {node.field: node for node in root.walk()}
+    result = []
+    for finding in findings:
+        node, message, remedy = nodes[finding.field], finding.message, finding.remedy
+        message = message.replace(structure.describe_value(node), structure.describe_type(node))
+        if remedy in {f"write {node.raw}", f'write "{node.raw}"'}:
+            remedy = "remove the quotes" if node.style else "put the value in quotes"
+        result.append(without_key(replace(finding, message=message, remedy=remedy)))
+    return result
+
+
+def not_encoded(path: str, root: Node, rule: Rule) -> list[LintFinding]:
+    """Returns a finding for each value under ``data`` that has a character that base64 does not use. A variable, a
+    template and a placeholder of the Argo CD Vault plugin are replaced before the Secret is applied."""
+    data, annotations = root.get("data"), root.get("metadata", "annotations")
+    if data is None or (annotations and any(name.startswith("avp.") for name in annotations.entries)):
+        return []
+    message = "it is not base64, so the API server rejects the Secret"
+    remedy = "encode the value in base64, or put it under stringData"
+    return [
+        without_key(
+            LintFinding(path, *node.key_place, rule, rule.severity, node.field, message, remedy, code="not-base64")
+        )
+        for node in data.entries.values()
+        if isinstance(node.value, str) and _NOT_BASE64.search(node.value) and not _REPLACED.search(node.value)
+    ]
+
+
+def without_key(finding: LintFinding) -> LintFinding:
+    """Returns the finding without a malformed key, which may contain a value."""
+    match = _NOT_A_KEY.search(finding.field)
+    if match is None:
+        return finding
+    message = re.sub(r"^the key .* is given twice", "a key is given twice", finding.message, flags=re.DOTALL)
+    return replace(finding, field=finding.field[: match.start()].rpartition(".")[0], message=message, edits=())

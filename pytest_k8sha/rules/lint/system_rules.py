@@ -1,0 +1,153 @@
+"""The extension point through which a system describes its images and programs to the linter, and adds rules."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import cache
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.registry import ExtensionPoint, systems
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from pytest_k8sha.core.registry import System
+    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
+    from pytest_k8sha.rules.lint.mistakes import Mistake
+    from pytest_k8sha.rules.workloads.objects import Object
+
+
+@dataclass(frozen=True, kw_only=True)
+class Server:
+    """How an image runs its server. The patterns are regular expressions."""
+
+    programs: tuple[str, ...]
+    data_directory: Callable[[Container], str | None]
+    """Returns the absolute path; None if the manifests do not show it."""
+    image_volume: Callable[[Container], str] = lambda _: ""
+    """Returns the ``VOLUME`` of the image."""
+    entrypoint_variables: str = ""
+    """Matches the variables that only the image's entrypoint reads."""
+    entrypoint_note: str = ""
+    """What else changes when the entrypoint runs."""
+    config_files: Mapping[str, str] = field(default_factory=dict)
+    """Patterns for the names of configuration files, each with the remedy if the server does not read the file.
+    ``{path}`` stands for its path."""
+    config_paths: tuple[str, ...] = ()
+    """The files and directories that the server reads by default, in addition to its data directory."""
+    replication: str = ""
+    """Matches any sign that replication is configured."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Image:
+    """A well-known image. It has none of the `LintRules.programs` of any system, except for ``programs``."""
+
+    repositories: tuple[str, ...]
+    programs: tuple[str, ...] = ()
+    lacks: Callable[[Container], Mapping[str, str]] = lambda _: {}
+    """Returns other programs that this tag does not have, each with its replacement or an empty string."""
+    variables: str = ""
+    """A regular expression for the variables that the image sets."""
+    server: Server | None = None
+    rules: tuple[Callable[[Container], Iterable[Mistake]], ...] = ()
+    """Each is called for every container with this image."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Dump:
+    """A program that dumps a database."""
+
+    programs: tuple[str, ...]
+    output: tuple[str, ...] = ()
+    """The options that name the file or directory that it writes."""
+    only_with_output: bool = False
+    """Whether it does something else without such an option."""
+    host: tuple[str, ...] = ()
+    """The options, and ``$VARIABLES``, that name the one server that it reads."""
+    advice: Callable[[list[str]], Iterable[tuple[str, str, str]]] = lambda _: ()
+    """Returns the cause code, message and remedy for each option that a command line should have."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class LintRules:
+    """What a system adds to ``k8sha lint``."""
+
+    programs: tuple[str, ...] = ()
+    """Its programs, which the well-known images of other systems do not have."""
+    uploads: tuple[str, ...] = ()
+    """Those of its programs that copy a backup to remote storage."""
+    images: tuple[Image, ...] = ()
+    dumps: tuple[Dump, ...] = ()
+    objects: Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Mistake]]] = field(default_factory=dict)
+    """Rules by the API group and kind of their objects. The fields of a custom resource may have any type."""
+
+
+LINT_RULES: ExtensionPoint[LintRules] = ExtensionPoint("lint_rules")
+
+
+@cache
+def terms_of(system: System) -> list[str]:
+    """Returns the lower-case terms in a system's ``lint_terms.txt``; none if it has no such file."""
+    file = system.fixtures.with_name("lint_terms.txt")
+    return file.read_text().split() if file.is_file() else []
+
+
+def rules_for(texts: Iterable[str]) -> list[LintRules]:
+    """Returns the rules that may apply to the texts. Importing all of them takes longer than linting a small file, so a
+    system with terms is left out unless a text contains one. Such a system can have only `LintRules.objects`."""
+    missing = {term for system in systems() for term in terms_of(system)}
+    for text in map(str.lower, texts):
+        missing = {term for term in missing if term not in text}
+    return LINT_RULES.of(s for s in systems() if not terms_of(s) or not missing.issuperset(terms_of(s)))
+
+
+def base_lacks(container: Container, *, alpine_has_bash: bool = False) -> dict[str, str]:
+    """Returns the common programs that an image based on Alpine, Debian or Ubuntu does not have unless it adds them."""
+    if "alpine" not in container.image and container.repository != "busybox":
+        return {"curl": "", "wget": ""}
+    return {"curl": "wget"} if alpine_has_bash else {"curl": "wget", "bash": "sh"}
+
+
+_BASE = LintRules(
+    programs=("kubectl",),
+    images=(
+        Image(repositories=("alpine", "busybox", "debian", "ubuntu"), lacks=base_lacks),
+        Image(repositories=("curlimages/curl",), lacks=lambda _: {"bash": "sh"}, variables="CURL_.*"),
+    ),
+)
+
+
+@dataclass(frozen=True)
+class Catalogue:
+    """The `LintRules` of all systems, indexed."""
+
+    programs: frozenset[str]
+    uploads: frozenset[str]
+    images: Mapping[str, Image]
+    dumps: Mapping[str, Dump]
+
+
+@cache
+def catalogue() -> Catalogue:
+    entries = [_BASE, *rules_for(())]
+    return Catalogue(
+        frozenset(program for entry in entries for program in (*entry.programs, *entry.uploads)),
+        frozenset(program for entry in entries for program in entry.uploads),
+        {name: image for entry in entries for image in entry.images for name in image.repositories},
+        {program: dump for entry in entries for dump in entry.dumps for program in dump.programs},
+    )
+
+
+def image_of(container: Container) -> Image | None:
+    """Returns None for any other image, including one with the same name in a private registry."""
+    return catalogue().images.get(container.repository)
+
+
+def server_of(container: Container) -> Server | None:
+    """Returns the server that a container runs directly: with the image's command, or with its own arguments."""
+    image = image_of(container)
+    if image is None or image.server is None or container.is_init:
+        return None
+    first = next((argument for argument in container.argv if "entrypoint" not in argument), "-")
+    return image.server if first.startswith("-") or first.rpartition("/")[2] in image.server.programs else None

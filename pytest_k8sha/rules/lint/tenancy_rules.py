@@ -1,0 +1,235 @@
+"""The tenancy rules for manifests: RBAC, NetworkPolicies, admission policies and quotas."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.tenancy import grants, resource_limits
+from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
+from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
+from pytest_k8sha.rules.tenancy.rbac_public import ALL_ACCOUNTS, PUBLIC_SUBJECTS, Roles, account_namespace, subjects_of
+from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+    from pytest_k8sha.rules.tenancy.rbac_public import Grant
+    from pytest_k8sha.rules.workloads.model import Object
+
+NETWORKING, ADMISSION = "networking.k8s.io", "admissionregistration.k8s.io"
+
+BUILT_IN = {
+    "cluster-admin": {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]},
+    "admin": {"apiGroups": [""], "resources": ["secrets"], "verbs": ["*"]},
+    "edit": {"apiGroups": [""], "resources": ["secrets"], "verbs": ["*"]},
+    "view": {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch"]},
+    "system:auth-delegator": {
+        "apiGroups": ["authentication.k8s.io"],
+        "resources": ["tokenreviews"],
+        "verbs": ["create"],
+    },
+    "system:kubelet-api-admin": {"apiGroups": [""], "resources": ["nodes/proxy"], "verbs": ["*"]},
+    "system:monitoring": {"nonResourceURLs": ["/metrics"], "verbs": ["get"]},
+    "system:node": {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get", "list", "watch"]},
+}
+"""Roles that every cluster has, each with one of its rules."""
+
+
+def _of_kind(applied: ManifestSet, group: str, *kinds: str) -> list[Manifest]:
+    """Selects manifests by group and kind, since other API groups also have a NetworkPolicy or a Role."""
+    return [manifest for manifest in applied.of_kind(*kinds) if manifest.group == group]
+
+
+def _roles(applied: ManifestSet) -> Roles:
+    built_in: list[Object] = [{"metadata": {"name": name}, "rules": [rule]} for name, rule in BUILT_IN.items()]
+    built_in += [{"metadata": {"name": name}} for name in grants.DEFAULT_BINDINGS]
+    roles, cluster_roles = ([m.data for m in _of_kind(applied, RBAC, kind)] for kind in ("Role", "ClusterRole"))
+    return Roles(roles, [*built_in, *cluster_roles])
+
+
+def _bindings(applied: ManifestSet, selected: Callable[[str], bool]) -> Iterator[tuple[Manifest, list[str]]]:
+    for manifest in _of_kind(applied, RBAC, "RoleBinding", "ClusterRoleBinding"):
+        if subjects := [name for name in subjects_of(manifest.data) if selected(name)]:
+            yield manifest, subjects
+
+
+def _without_finding(manifest: Manifest, roles: Roles) -> RuleResult:
+    """Passes only if the manifests show all rules of the binding's role."""
+    name, role = f"{manifest.kind} {manifest.namespace}/{manifest.name}", roles.of(manifest.data)
+    reference = "{kind} {name}".format_map(manifest.data["roleRef"])
+    if role is None:
+        return RuleResult(name, None, f"{reference} is not in the manifests", open=True)
+    if role.get("aggregationRule"):
+        return RuleResult(name, None, f"{reference} also aggregates ClusterRoles of the cluster", open=True)
+    return RuleResult(name, ok=True, seen="it grants only public information")
+
+
+def default_accounts(applied: ManifestSet) -> Iterator[RuleResult]:
+    """No binding grants permissions to default service accounts, by name or through a group of service accounts."""
+    roles = _roles(applied)
+    for manifest, subjects in _bindings(applied, lambda name: name == ALL_ACCOUNTS or bool(account_namespace(name))):
+        if not (excess := roles.grants(manifest.data, subjects[0])):
+            yield _without_finding(manifest, roles)
+            continue
+        names = ", ".join(name if name.startswith("Group ") else "ServiceAccount default" for name in subjects)
+        yield RuleResult(
+            f"{manifest.kind} {manifest.namespace}/{manifest.name}",
+            ok=False,
+            seen=f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}",
+            field="subjects",
+            code="default-account-bound",
+        )
+
+
+def public_subjects(applied: ManifestSet) -> Iterator[RuleResult]:
+    """No binding grants anonymous or all authenticated users more than the defaults, and no manifest widens a role that
+    every cluster binds to them. Bindings to all service accounts are reported by `default_accounts`."""
+    roles = _roles(applied)
+    reported = set()
+    for manifest, subjects in _bindings(applied, lambda name: name in PUBLIC_SUBJECTS and name != ALL_ACCOUNTS):
+        excess = [grant for name in subjects for grant in roles.grants(manifest.data, name)[:1]]
+        reported |= {grant.role for grant in excess}
+        yield from [_failed(manifest, grant, "subjects") for grant in excess] or [_without_finding(manifest, roles)]
+    for manifest in _of_kind(applied, RBAC, "Role", "ClusterRole"):
+        is_bound = manifest.name.startswith("system:" if manifest.kind == "ClusterRole" else "kubeadm:")
+        if is_bound and manifest.name in grants.DEFAULT_BINDINGS and f"{manifest.kind} {manifest.name}" not in reported:
+            reference = {"kind": manifest.kind, "name": manifest.name}
+            binding = {**manifest.data, "kind": f"{manifest.kind}Binding", "roleRef": reference}
+            excess = roles.grants(binding, grants.DEFAULT_BINDINGS[manifest.name][-1])
+            yield from (_failed(manifest, grant, "rules") for grant in excess[:1])
+
+
+def _failed(manifest: Manifest, grant: Grant, field: str) -> RuleResult:
+    name = f"{manifest.kind} {manifest.namespace}/{manifest.name}"
+    return RuleResult(name, ok=False, seen=grant.description, remedy=grant.remedy, field=field, code=grant.code)
+
+
+def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
+    """Whether a Role of the namespace lets the service account of one of its workloads create pods."""
+    roles = {
+        role.name
+        for role in applied.of_kind("Role")
+        if role.namespace == namespace
+        and any(Rule.of(rule).matches(Pair("create", "", "pods")) for rule in role.data.get("rules") or [])
+    }
+    accounts = {
+        entry.get("name")
+        for binding in applied.of_kind("RoleBinding")
+        if binding.namespace == namespace and value_at(binding.data, "roleRef.name") in roles
+        for entry in binding.data.get("subjects") or []
+        if entry.get("kind") == "ServiceAccount"
+    }
+    workloads = applied.inventory.indexes.workloads[namespace]
+    return any(value_at(w.obj, "spec.template.spec.serviceAccountName") in accounts for w in workloads)
+
+
+def unused_policies(applied: ManifestSet) -> Iterator[RuleResult]:
+    """Each NetworkPolicy is valid and, if the manifests include the pods, selects at least one."""
+    manifests = _of_kind(applied, NETWORKING, "NetworkPolicy")
+    if not manifests:  # importing their model takes longer than linting most folders
+        return
+    from pytest_k8sha.rules.tenancy.network import policy
+    from pytest_k8sha.rules.tenancy.network.reachability import unused
+
+    policies = []
+    for manifest in manifests:
+        problems: list[FileProblem] = []
+        written = policy.read(manifest.data, {}, manifest.path, manifest.namespace, problems)
+        for problem in problems:
+            yield RuleResult(
+                subject(manifest.data),
+                ok=False,
+                seen=problem.message,
+                remedy="correct the field",
+                field=problem.field,
+                code=f"invalid-field:{problem.field}",
+            )
+        policies += [written] if written and applied.shows_pods(manifest.namespace) else []
+    without_pods = {str(written): reason for written, reason in unused(policies, _pods(applied))}
+    for written in policies:
+        if str(written) in without_pods and _has_pod_controller(applied, written.namespace):
+            reason = f"a workload of {written.namespace} may create pods that no manifest shows"
+            yield RuleResult(f"NetworkPolicy {written}", None, reason, open=True)
+            continue
+        yield RuleResult(
+            f"NetworkPolicy {written}",
+            ok=str(written) not in without_pods,
+            seen=without_pods.get(str(written), "it selects pods"),
+            remedy="make spec.podSelector match spec.template.metadata.labels of the intended pods",
+            field="spec.podSelector",
+            code="selects-no-pods",
+        )
+
+
+def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
+    """Returns one pod for each template, by namespace. Their addresses are not known yet."""
+    from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+    from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
+
+    templates: list[Object] = [
+        {"metadata": {"name": w.name, "namespace": w.namespace, "labels": w.labels}, "spec": w.pod}
+        for w in applied.inventory.workloads
+    ]
+    pods: dict[str, list[Pod]] = {}
+    for template in [*templates, *applied.inventory.pods]:
+        name = template["metadata"]["namespace"]
+        pods.setdefault(name, []).append(Pod.of({**template, "status": {"podIP": OUTSIDE}}, Namespace(name)))
+    return pods
+
+
+def operations(applied: ManifestSet) -> Iterator[RuleResult]:
+    """Each policy and webhook that validates new workloads also validates their updates."""
+    for manifest in _of_kind(applied, ADMISSION, "ValidatingWebhookConfiguration"):
+        for index, webhook in enumerate(manifest.data.get("webhooks") or []):
+            rule = AdmissionRule(f"webhook {webhook['name']}", webhook, tuple(webhook.get("rules") or ()), "")
+            yield _operations(manifest.data, rule, f"webhooks[{index}].rules")
+    for manifest in _of_kind(applied, ADMISSION, "ValidatingAdmissionPolicy"):
+        constraints = (manifest.data.get("spec") or {}).get("matchConstraints") or {}
+        rule = AdmissionRule(
+            f"policy {manifest.name}", manifest.data, tuple(constraints.get("resourceRules") or ()), ""
+        )
+        yield _operations(manifest.data, rule, "spec.matchConstraints.resourceRules")
+
+
+def _operations(obj: Object, rule: AdmissionRule, field: str) -> RuleResult:
+    resources = rule.only_new()
+    observation = f"{rule.name} validates {', '.join(resources)} on CREATE, but not on UPDATE"
+    return RuleResult(
+        subject(obj),
+        ok=not resources,
+        seen=observation if resources else "it validates updates",
+        field=field,
+        code=f"update-not-validated:{rule.name.partition(' ')[2]}",
+    )
+
+
+def quotas(applied: ManifestSet) -> Iterator[RuleResult]:
+    """A namespace with a ResourceQuota limits every resource that it shares with other namespaces."""
+    by_namespace: dict[str, list[resource_limits.Quota]] = {}
+    for manifest in _of_kind(applied, "", "ResourceQuota"):
+        by_namespace.setdefault(manifest.namespace, []).append(resource_limits.quota_of(manifest.data))
+    for namespace, written in by_namespace.items():
+        if all(quota.classes and all(name.startswith("system-") for name in quota.classes) for quota in written):
+            continue  # not a tenant: some clusters require this quota for an add-on's critical pods
+        if all(name.startswith("count/") and "." in name for quota in written for name in quota.hard or [""]):
+            continue  # it comes with an add-on, and limits only the number of its objects
+        results = resource_limits.bounded(namespace, written)
+        unbounded = {result.subject.partition(": ")[2]: result.seen for result in results if not result.ok}
+        reasons = {reason: [name for name in unbounded if unbounded[name] == reason] for reason in unbounded.values()}
+        indexes = applied.inventory.indexes
+        pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
+        yield RuleResult(
+            f"ResourceQuota {namespace}/{written[0].name}",
+            ok=not unbounded,
+            seen="; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited",
+            remedy=QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded),
+            field="spec.hard",
+            code="unbounded-resources",
+        )

@@ -1,0 +1,126 @@
+"""Checks CustomResourceDefinitions, and the custom resources that the same manifests define."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.engine import structure
+from pytest_k8sha.rules.lint.engine.finding import Report
+from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
+from pytest_k8sha.rules.lint.files import STDIN
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.objects import CODES
+from pytest_k8sha.rules.lint.tenants.rules import DEFINITION, SCHEMA
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.workloads.objects import Object
+
+GROUP, KIND = "apiextensions.k8s.io", "CustomResourceDefinition"
+_OBJECT_FIELDS = ("apiVersion", "kind", "metadata")
+
+
+def definition(crd: Object, scope: Scope) -> Iterator[Mistake]:
+    spec, at = crd.get("spec") or {}, Location(crd, ("spec",))
+    group, plural, versions = spec.get("group"), value_at(spec, "names.plural"), spec.get("versions")
+    if not (group and plural and versions):
+        return  # a patch
+    if name_of(crd) != f"{plural}.{group}":
+        message = "the API server rejects a name other than PLURAL.GROUP"
+        yield Mistake(DEFINITION, "wrong-name", Location(crd, ("metadata", "name")), message, f"write {plural}.{group}")
+    if (stored := sum(version.get("storage") is True for version in versions)) != 1:
+        message = f"the API server rejects it, because {stored} versions have storage: true"
+        yield Mistake(DEFINITION, "storage-versions", at / "versions", message, "set it on exactly one version")
+    used = {obj["apiVersion"] for obj in scope.objects(group, value_at(spec, "names.kind"))}
+    for index, version in enumerate(versions):
+        has_status = value_at(version, "schema.openAPIV3Schema.properties.status.properties")
+        if has_status and value_at(version, "subresources.status") is None and f"{group}/{version['name']}" in used:
+            yield Mistake(
+                DEFINITION,
+                "no-status-subresource",
+                at / "versions" / index / "schema" / "openAPIV3Schema" / "properties" / "status",
+                "status is not a subresource: a user who may edit the spec may also write the status, and a "
+                "controller that updates /status gets 404",
+                "add subresources: {status: {}} to the version, and have the controller write /status",
+                "warning",
+            )
+
+
+def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[LintFinding]]]:
+    """Yields each custom resource whose definition is in the manifests, with its violations of the schema."""
+    for crd in applied.inventory.objects(GROUP, KIND):
+        group, kind = value_at(crd, "spec.group"), value_at(crd, "spec.names.kind")
+        instances = [manifest for manifest in applied.of_kind(kind) if manifest.group == group]
+        try:
+            served = {f"{group}/{v['name']}": v for v in crd["spec"]["versions"] if v.get("served")}
+            shapes = {version: _shape(served[version]) for version in served if instances}
+        except (AttributeError, LookupError, TypeError):  # the schema of a definition is not validated
+            continue
+        (path,) = (manifest.path for manifest in applied.of_kind(KIND) if manifest.data is crd)
+        first = next(
+            (manifest for manifest in instances if manifest.path == path != STDIN and not manifest.source), None
+        )
+        for manifest in instances if served else ():
+            yield manifest, [*_violations(manifest, shapes), *([_same_file(manifest)] if manifest is first else [])]
+
+
+def _same_file(manifest: Manifest) -> LintFinding:
+    report = Report(manifest.path)
+    message = "the first kubectl apply of this file fails, because kubectl looks up all kinds before it creates any"
+    remedy = f"move the definition of {manifest.kind} to a file that is applied first"
+    report.add(DEFINITION, manifest.root.get("kind"), message, remedy=remedy, severity="note")
+    return replace(report.findings[0], code="defined-in-same-file")
+
+
+def _shape(version: Object) -> Shape:
+    shape = from_openapi(_as_enforced(version["schema"]["openAPIV3Schema"]))
+    shape.fields |= dict.fromkeys((*_OBJECT_FIELDS, "status"), Shape("any"))
+    return replace(shape, required=shape.required - {"status"})
+
+
+def _as_enforced(schema: Any) -> Object:
+    """Returns a schema without what the API server does not require of a manifest: fields with a default, and the
+    metadata of an embedded object. Patterns are left out, because Python's syntax differs from Go's."""
+    result = {key: value for key, value in schema.items() if key != "pattern"}
+    properties = {name: _as_enforced(field) for name, field in (schema.get("properties") or {}).items()}
+    if properties:
+        embedded = _OBJECT_FIELDS if schema.get("x-kubernetes-embedded-resource") else ()
+        result["properties"] = properties | {name: {} for name in embedded}
+    result["required"] = [name for name in schema.get("required") or () if "default" not in properties.get(name, {})]
+    if schema.get("additionalProperties") is True:
+        result["x-kubernetes-preserve-unknown-fields"] = True
+    for key in ("items", "additionalProperties"):
+        if isinstance(schema.get(key), dict):
+            result[key] = _as_enforced(schema[key])
+    return result
+
+
+def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFinding]:
+    report = Report(manifest.path, api="its CustomResourceDefinition")
+    if shape := shapes.get(manifest.data["apiVersion"]):
+        structure.check(report, manifest.root, shape)
+    else:
+        message, remedy = "its CustomResourceDefinition does not serve this version", f"write {' or '.join(shapes)}"
+        report.add(SCHEMA, manifest.root.get("apiVersion"), message, remedy=remedy)
+    # A later step substitutes a variable.
+    variables = {node.field for node in manifest.root.walk() if "$" in (node.text() or "")} if report.findings else ()
+    return [
+        replace(
+            finding,
+            rule=SCHEMA,
+            severity=SCHEMA.severity,
+            field=finding.field.removeprefix(manifest.root.field).removeprefix("."),
+            message=f"{manifest.kind} {manifest.name}: {finding.message}",
+            edits=(),
+            code=CODES.get(finding.rule, "invalid-value"),
+        )
+        for finding in report.findings
+        if finding.rule is not structure.EMPTY and (finding.field not in variables or finding.rule is structure.UNKNOWN)
+    ]

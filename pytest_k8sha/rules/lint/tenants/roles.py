@@ -1,0 +1,159 @@
+"""Finds roles that give the users of a namespace more than they seem to, and RBAC rules that grant nothing.
+
+Only bindings to users and groups count: the service accounts of controllers need such permissions.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.rules.lint.api_versions import GROUPS, SERVED
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.tenants.rules import EMPTY_RULE, WIDE_ROLE
+from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.workloads.objects import Object
+
+_READ, _WRITE = ("get", "list", "watch"), ("create", "update", "patch", "delete")
+
+
+def _pairs(verbs: tuple[str, ...], group: str, *resources: str) -> list[Pair]:
+    return [Pair(verb, group, resource) for resource in resources for verb in verbs]
+
+
+_DANGEROUS = {
+    "writes-endpoints": (
+        [*_pairs(_WRITE[:3], "", "endpoints"), *_pairs(_WRITE[:3], "discovery.k8s.io", "endpointslices")],
+        "can send the traffic of a Service to the pods of another tenant (TEN-HIJ-001, TEN-HIJ-002)",
+    ),
+    "writes-limits": (
+        _pairs(_WRITE[1:], "", "resourcequotas", "limitranges"),
+        "can lift the limits of the namespace (TEN-QUO-006)",
+    ),
+    "writes-namespace": (
+        _pairs(("update", "patch"), "", "namespaces"),
+        "can change the labels that Pod Security and NetworkPolicies select (TEN-NSP-001)",
+    ),
+    "escalates": (
+        _pairs(("escalate", "bind"), RBAC, "roles", "clusterroles"),
+        "can grant themselves any permission in the namespace (TEN-ESC-001, TEN-ESC-002)",
+    ),
+}
+"""The permissions that the tenancy suite forbids, by cause code, with their consequence."""
+
+_READS_SECRETS = _pairs(_READ, "", "secrets")
+_RUNS_PODS = [
+    Pair("create", "", "pods"),
+    *_pairs(("create",), "apps", "deployments", "statefulsets", "daemonsets", "replicasets"),
+    *_pairs(("create",), "batch", "jobs", "cronjobs"),
+]
+
+
+def _plural(kind: str) -> str:
+    name = kind.lower()
+    return name if kind == "Endpoints" else f"{name}es" if name[-1] == "s" else f"{name}s".replace("cys", "cies")
+
+
+_GROUP_OF = {_plural(kind): version.rpartition("/")[0] for kind, version in SERVED.items()}
+_SINGULAR = {kind.lower(): _plural(kind) for kind in SERVED if kind != "Endpoints"}
+
+
+def _allowed(rule: Object, pairs: list[Pair]) -> list[Pair]:
+    return [] if rule.get("resourceNames") else [pair for pair in pairs if Rule.of(rule).matches(pair)]
+
+
+def _role_of(binding: Object, scope: Scope) -> Object:
+    """Returns the role of a binding; empty if it is not in the manifests."""
+    reference = binding["roleRef"]
+    namespace = binding["metadata"]["namespace"] if reference["kind"] == "Role" else ""
+    return scope.by_name(RBAC, reference["kind"], namespace).get(reference["name"], {})
+
+
+def role_binding(binding: Object, scope: Scope) -> Iterator[Mistake]:
+    subjects = binding.get("subjects") or []
+    if not any(s["kind"] in {"User", "Group"} and not s["name"].startswith("system:") for s in subjects):
+        return
+    role = _role_of(binding, scope)
+    rules = role.get("rules") or []
+    is_read_only = all(set(rule["verbs"]) <= set(_READ) for rule in rules)
+    writes_secrets = any(_allowed(rule, _pairs(_WRITE, "", "secrets")) for rule in rules)
+    for index, rule in enumerate(rules):
+        at = Location(role, ("rules", index, "resources"))
+        for code, (pairs, consequence) in _DANGEROUS.items():
+            if allowed := _allowed(rule, pairs):
+                resources = " and ".join(dict.fromkeys(pair.resource for pair in allowed))
+                message = f"its users may {allowed[0].verb} {resources}, and so {consequence}"
+                yield Mistake(WIDE_ROLE, code, at, message, f"allow only get, list and watch on {resources}")
+        if not _allowed(rule, _READS_SECRETS) or writes_secrets:
+            continue
+        if is_read_only and "*" in rule["resources"]:
+            message = (
+                "the wildcard of this read-only role includes secrets (TEN-ACC-005), and pods/exec, for which get "
+                "is enough before Kubernetes 1.35"
+            )
+            remedy = "list the resources by name, or bind the ClusterRole view"
+            yield Mistake(WIDE_ROLE, "viewer-reads-secrets", at, message, remedy)
+        else:
+            message = "its users may read the values of all Secrets in the namespace; list and watch return them too"
+            remedy = "remove secrets, or allow get on the ones that they need with resourceNames"
+            yield Mistake(WIDE_ROLE, "reads-secrets", at, message, remedy, None if is_read_only else "note")
+    yield from _stronger_accounts(binding, role, scope)
+
+
+def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[Mistake]:
+    """A pod may run as any service account of its namespace. Reports an account that shares a binding with users, and
+    so has the permissions of a person, if that binding allows writes that this one does not."""
+    rules, namespace = role.get("rules") or [], binding["metadata"]["namespace"]
+    index = next((number for number, rule in enumerate(rules) if _allowed(rule, _RUNS_PODS)), None)
+    if index is None:
+        return
+    users = {(s["kind"], s["name"]) for s in binding["subjects"] if s["kind"] != "ServiceAccount"}
+    sensitive = [*_pairs(_WRITE, "", "secrets"), *_pairs(_WRITE, RBAC, "rolebindings"), Pair("delete", "", "pods")]
+    for other in scope.by_name(RBAC, "RoleBinding", namespace).values():
+        subjects = other.get("subjects") or []
+        accounts = [s for s in subjects if s["kind"] == "ServiceAccount" and s.get("namespace", namespace) == namespace]
+        other_users = {(s["kind"], s["name"]) for s in subjects if s["kind"] != "ServiceAccount"}
+        gained = [pair for rule in _role_of(other, scope).get("rules") or [] for pair in _allowed(rule, sensitive)]
+        gained = [pair for pair in gained if not any(_allowed(rule, [pair]) for rule in rules)]
+        if accounts and other_users and gained and not users <= other_users:
+            account = accounts[0]["name"]
+            yield Mistake(
+                WIDE_ROLE,
+                f"runs-as-stronger-account:{account}",
+                Location(role, ("rules", index, "verbs")),
+                f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, which "
+                f"may {gained[0].verb} {gained[0].what} (TEN-ESC-004)",
+                f"move {account} to a namespace where they cannot create pods, and name it there in RoleBinding "
+                f"{name_of(other)}",
+            )
+
+
+def role_rules(role: Object, _: Scope) -> Iterator[Mistake]:
+    """Another API group may have a resource of the same name, so only rules for built-in groups are judged. Rules for
+    the removed group ``extensions`` are kept on purpose."""
+    rules = role.get("rules") or []
+    for index, rule in enumerate(rules):
+        groups = set(rule.get("apiGroups") or ())
+        if not groups or not groups <= GROUPS - {"extensions"}:
+            continue
+        for number, resource in enumerate(rule.get("resources") or []):
+            name = resource.partition("/")[0]
+            plural = _SINGULAR.get(name.lower(), name.lower())
+            if plural not in _GROUP_OF or (name == plural and _GROUP_OF[name] in groups):
+                continue
+            intended = [Pair(verb, _GROUP_OF[plural], plural) for verb in rule["verbs"]]
+            if all(any(Rule.of(other).matches(pair) for other in rules) for pair in intended):
+                continue
+            yield Mistake(
+                EMPTY_RULE,
+                f"no-such-resource:{name}",
+                Location(role, ("rules", index, "resources", number)),
+                f"none of the rule's API groups has the resource {name}",
+                f'if the permission is needed, name {plural} in a rule for the API group "{_GROUP_OF[plural]}"',
+            )

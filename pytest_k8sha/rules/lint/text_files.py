@@ -1,0 +1,168 @@
+"""Lints configuration files that are not YAML: plain files, keys of ConfigMaps, and parts of a YAML file."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from pathlib import PurePath
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.lint import skipped
+from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.network_rules import SYNTAX
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
+    from pytest_k8sha.rules.workloads.objects import Object
+
+_SEPARATOR = re.compile(r"^(?=---[ \t]*\r?$)", re.MULTILINE)
+_TEMPLATE = re.compile(r"\{\{|\{%|<%|%\{ *(?:if|for) ")
+
+
+@dataclass(frozen=True, eq=False)
+class TextFile:
+    """``name`` is a path, or the key of a ConfigMap. ``first_line`` is the number of lines above the text."""
+
+    name: str
+    text: str
+    byte_order_mark: bool = False
+    first_line: int = 0
+
+    @property
+    def is_template(self) -> bool:
+        """Whether another program renders it first. Its lines may then be missing or repeated."""
+        return bool(_TEMPLATE.search(self.text))
+
+
+@dataclass(frozen=True)
+class TextMistake:
+    """``line`` counts from 0. ``severity`` replaces that of the rule. The message must not quote a password."""
+
+    rule: Rule
+    code: str
+    file: TextFile
+    line: int
+    message: str
+    remedy: str
+    severity: Severity | None = None
+
+    @property
+    def effective_severity(self) -> Severity:
+        return self.severity or self.rule.severity
+
+
+@dataclass(frozen=True, kw_only=True)
+class TextFormat:
+    """The configuration file of a ``program``. ``names`` matches the file names that only it uses."""
+
+    program: str
+    names: re.Pattern[str]
+    content: re.Pattern[str]
+    """Finds a line that only this format has. It searches every key of every ConfigMap, so it must be fast."""
+    mistakes: Callable[[Sequence[TextFile]], Iterable[TextMistake]]
+    """Gets all files of the format at once, without templates, so that it can compare those of several hosts."""
+    section: re.Pattern[str] = re.compile(r"(?m)^[ \t]*[^\s#]")
+    """Finds the start of a section. A file without one, as after a failed export, is not checked."""
+    preprocessed: re.Pattern[str] | None = None
+    """Finds a line that makes the rules skip a file, such as an include."""
+
+
+TEXT_FORMATS: ExtensionPoint[TextFormat] = ExtensionPoint("text_formats")
+
+
+def is_known_name(name: str) -> bool:
+    """Whether a file in a folder is linted although it is not YAML."""
+    return name.endswith((".cfg", ".conf")) and any(entry.names.fullmatch(name) for entry in TEXT_FORMATS)
+
+
+def _format_of(file: TextFile, formats: Iterable[TextFormat] = TEXT_FORMATS) -> TextFormat | None:
+    name = PurePath(file.name).name
+    if name.endswith((".sh", ".py", ".md")) or file.text.startswith("#!/"):  # a script may write such a file
+        return None
+    text = file.text.replace("\r", "\n")
+    return next((entry for entry in formats if entry.names.fullmatch(name) or entry.content.search(text)), None)
+
+
+def why_unchecked(file: TextFile, formats: Iterable[TextFormat] = TEXT_FORMATS) -> str:
+    """Returns the reason why the rules do not check a configuration file; empty if they do."""
+    if file.is_template:
+        return skipped.TEMPLATE
+    if (text_format := _format_of(file, formats)) is None:
+        return skipped.NO_SECTION
+    text = file.text.replace("\r", "\n").removeprefix("\ufeff")
+    if text_format.preprocessed and text_format.preprocessed.search(text):
+        return skipped.PREPROCESSED
+    return "" if text_format.section.search(text) else skipped.NO_SECTION
+
+
+def extract(path: str, text: str) -> tuple[list[TextFile], str]:
+    """Returns the configuration files in a text, and the YAML that is left, which keeps its line numbers."""
+    if is_known_name(PurePath(path).name):
+        return [TextFile(path, text)], ""
+    files, rest, lines = [], [], 0
+    for part in _SEPARATOR.split(text):
+        # In YAML, a configuration is the indented value of a key.
+        unindented = "" if "apiVersion" in part else "\n".join(re.findall(r"(?m)^[a-z].*", part.replace("\r", "\n")))
+        is_file = bool(unindented) and _format_of(TextFile("", unindented)) is not None
+        if is_file:
+            files.append(TextFile(path, part.removeprefix("---"), first_line=lines))
+        rest.append("\n" * part.count("\n") if is_file else part)
+        lines += part.count("\n")
+    return files, "".join(rest) if files else text
+
+
+def mistakes_in(files: Iterable[TextFile]) -> Iterator[TextMistake]:
+    by_format: dict[TextFormat, dict[TextFile, TextFile]] = {}
+    for file in files:
+        if not file.is_template and (text_format := _format_of(file)):
+            has_only_cr = "\r" in file.text.rstrip() and "\n" not in file.text.rstrip()
+            if (has_only_cr or file.byte_order_mark) and why_unchecked(file) != skipped.NO_SECTION:
+                cause = "its lines end with CR alone" if has_only_cr else "it starts with a byte order mark"
+                message = f"{text_format.program} misreads the file, because {cause}"
+                remedy = "save it as UTF-8 without a byte order mark, and with LF line endings"
+                yield TextMistake(SYNTAX, "file-encoding", file, 0, message, remedy)
+            readable = replace(file, text=file.text.replace("\r", "\n")) if has_only_cr else file
+            by_format.setdefault(text_format, {})[readable] = file
+    for text_format, members in by_format.items():
+        for mistake in text_format.mistakes(list(members)):
+            yield replace(mistake, file=members[mistake.file], line=mistake.line + mistake.file.first_line)
+
+
+def findings_in(files: Iterable[TextFile]) -> list[LintFinding]:
+    """Lints plain files."""
+    return [
+        LintFinding(m.file.name, m.line + 1, 1, m.rule, m.effective_severity, "", m.message, m.remedy, code=m.code)
+        for m in mistakes_in(files)
+    ]
+
+
+def templates_in(config_map: Object, text_format: TextFormat) -> list[str]:
+    """Returns the keys that `lint_config_maps` leaves out because they are templates."""
+    return [key for key, reason in unchecked_in(config_map, [text_format]).items() if reason == skipped.TEMPLATE]
+
+
+def unchecked_in(config_map: Object, formats: Iterable[TextFormat] = TEXT_FORMATS) -> dict[str, str]:
+    """Returns the keys with a configuration file that the rules do not check, each with the reason."""
+    files = (TextFile(str(key), text) for key, text in (config_map.get("data") or {}).items() if isinstance(text, str))
+    return {f.name: reason for f in files if _format_of(f, formats) and (reason := why_unchecked(f, formats))}
+
+
+def lint_config_maps(
+    config_maps: Iterable[Object], formats: Iterable[TextFormat] = TEXT_FORMATS
+) -> tuple[list[Object], list[Mistake]]:
+    """Returns the ConfigMaps that hold such a file that was checked, and the mistakes in them."""
+    locations = {
+        file: Location(config_map, ("data", key))
+        for config_map in config_maps
+        for key, text in (config_map.get("data") or {}).items()
+        if isinstance(text, str) and _format_of(file := TextFile(str(key), text), formats) and not file.is_template
+    }
+    mistakes = [
+        Mistake(m.rule, m.code, replace(locations[m.file], line=m.line), m.message, m.remedy, m.severity)
+        for m in mistakes_in(locations)
+    ]
+    return [location.obj for file, location in locations.items() if not why_unchecked(file, formats)], mistakes

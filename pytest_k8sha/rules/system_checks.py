@@ -1,0 +1,132 @@
+"""The checks of outside systems. A system lists them as ``CHECKS`` in its module ``checks.py``.
+
+The index files in ``suites/`` include the checks of the built-in systems. ``suites/SUITE/test_systems.py`` adds those
+of third-party systems, so pytest and every subcommand find them in the same way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.capabilities import alternatives
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.registry import ExtensionPoint, systems
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, include, spec_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from pytest_k8sha.clusters.capabilities import Capabilities
+    from pytest_k8sha.core.registry import System
+    from pytest_k8sha.rules.catalogue import CheckSpec
+
+CheckFunction = Callable[..., Any]
+
+CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("checks")
+
+INDEX_FILE = "test_systems.py"
+"""The file of each suite that holds the third-party checks."""
+
+SYSTEM_ABSENT = "system-absent"
+"""The ``cause`` of a result that was not evaluated because its system is not on the cluster."""
+
+
+def built_in_ids() -> set[str]:
+    """Returns the ids of the built-in checks. It reads the index files as text, which is faster than importing them."""
+    return {id_ for path in bundled("suites").rglob("test_*.py") for id_ in ID_PATTERN.findall(path.read_text())}
+
+
+def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:
+    """Returns the checks of all installed systems by id, each with its system.
+
+    Raises `UsageError` for a function without ``@check``, an id whose prefix names no suite, and a duplicate id.
+    """
+    return _checks_by_id(systems())
+
+
+@cache
+def _checks_by_id(installed: tuple[System, ...]) -> Mapping[str, tuple[System, CheckFunction]]:
+    reserved = set() if all(system.built_in for system in installed) else built_in_ids()
+    checks: dict[str, tuple[System, CheckFunction]] = {}
+    for system, function in CHECKS.items():
+        owner, spec = f"the system {system.name}", spec_of(function)
+        if spec is None:
+            raise UsageError(
+                f"CHECKS of {owner} contains an item that is not a check",
+                value=getattr(function, "__name__", repr(function)),
+                remedy="decorate the function with @check",
+            )
+        if spec.id[:3] not in SUITES:
+            raise UsageError(
+                f"a check id of {owner} does not start with the prefix of a suite", value=spec.id, allowed=SUITES
+            )
+        takes_built_in_id = spec.id in reserved and not system.built_in
+        if takes_built_in_id or spec.id in checks:
+            other = "pytest-k8sha" if takes_built_in_id else f"the system {checks[spec.id][0].name}"
+            raise UsageError(
+                f"two checks share an id: one of {other} and one of {owner}",
+                value=spec.id,
+                remedy=f"change the id in {system.package}, or uninstall that package",
+            )
+        checks[spec.id] = system, function
+    return checks
+
+
+def third_party_checks() -> dict[str, CheckFunction]:
+    """Returns the checks of the installed systems that are not built in, by id. Raises like `checks_by_id`."""
+    if all(system.built_in for system in systems()):
+        return {}  # the usual case, which imports no checks
+    return {check_id: function for check_id, (system, function) in checks_by_id().items() if not system.built_in}
+
+
+def api_groups(spec: CheckSpec) -> set[str]:
+    """Returns the API groups that show whether the system of a check is on a cluster: those of the kinds that the check
+    requires, or else those that its system reads. Empty for a check of the core that requires no kind."""
+    if groups := {group for need in spec.requires for group in alternatives(need)}:
+        return groups
+    if required := {need.partition(".")[2] for need in spec.requires if need.startswith("kind:")}:
+        return required
+    system, _ = checks_by_id().get(spec.id, (None, None))
+    return {rule.api_group for rule in system.reads} if system else set()
+
+
+def lacks_system(capabilities: Capabilities, groups: Collection[str]) -> bool:
+    """Returns whether a cluster is known to serve none of a system's API groups. A failed discovery proves nothing."""
+    served_or_unknown = {*capabilities.known, *capabilities.unread, *capabilities.forbidden}
+    return bool(groups) and served_or_unknown.isdisjoint({"api", *(f"api:{group or 'core'}" for group in groups)})
+
+
+def omitted(results: Collection[Mapping[str, Any]]) -> list[bool]:
+    """Returns for each result of a record whether summaries and reports omit it, because its system is not on the
+    cluster. A result stays if the user selected its check by id, or if nothing was evaluated on its cluster."""
+    evaluated = {result["cluster"] for result in results if result["verdict"] != Verdict.NOT_EVALUATED}
+    return [
+        result["verdict"] == Verdict.NOT_EVALUATED
+        and result.get("cause") == SYSTEM_ABSENT
+        and not result.get("selected")
+        and result["cluster"] in evaluated
+        for result in results
+    ]
+
+
+def is_system_absent(check_id: str | None, reason: str) -> bool:
+    """Returns whether the reason of a system's check names a missing kind. Deprecated: use the result's ``cause``."""
+    return "needs kind:" in reason and "which this cluster does not have" in reason and check_id in checks_by_id()
+
+
+def third_party_tests(suite: str, module: str) -> dict[str, CheckFunction]:
+    """Returns the third-party checks of a suite as test functions of the test module ``module``, by test name.
+
+    The test for AVL-ABC-001 is ``test_avl_abc_001``, so its node id is unique and never changes.
+    """
+    tests = {}
+    for check_id, function in sorted(third_party_checks().items()):
+        if SUITES[check_id[:3]] == suite:
+            test = include(function)
+            test.__module__ = module
+            tests[f"test_{check_id.lower().replace('-', '_')}"] = test
+    return tests

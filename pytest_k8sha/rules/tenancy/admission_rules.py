@@ -1,0 +1,166 @@
+"""Reads which validating webhooks and policies apply to the objects of a namespace."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.selectors import selects, text
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+API = "admissionregistration.k8s.io/v1"
+
+WORKLOADS = (
+    ("apps", "deployments"),
+    ("apps", "statefulsets"),
+    ("apps", "daemonsets"),
+    ("apps", "replicasets"),
+    ("batch", "jobs"),
+    ("batch", "cronjobs"),
+)
+CHANGEABLE = ("image", "labels", "annotations")
+"""The mutable fields of a pod, as policy expressions name them."""
+
+ENFORCEMENT_SETTINGS: ExtensionPoint[str] = ExtensionPoint("enforcement_settings")
+"""The setting that makes a policy of an admission engine deny requests. Remedies quote it."""
+
+
+@dataclass(frozen=True)
+class AdmissionRule:
+    """A validating webhook, or a policy with one of its bindings. ``elsewhere`` is the reason why it does not apply to
+    the namespace; empty if it applies."""
+
+    name: str
+    obj: Mapping[str, Any]
+    rules: tuple[Mapping[str, Any], ...]
+    failure_policy: str
+    actions: tuple[str, ...] = ("Deny",)
+    elsewhere: str = ""
+    narrowed: tuple[Mapping[str, Any], ...] = ()
+    """The rules of a binding. If there are any, a request must also match one of them."""
+    excluded: tuple[Mapping[str, Any], ...] = ()
+
+    @property
+    def denies(self) -> bool:
+        return "Deny" in self.actions
+
+    def operations(self, group: str, resource: str) -> set[str]:
+        """Returns the operations on a resource that it matches."""
+        operations = _operations(self.rules, group, resource)
+        if self.narrowed:
+            operations &= _operations(self.narrowed, group, resource)
+        return operations - _operations(self.excluded, group, resource)
+
+    @property
+    def is_webhook(self) -> bool:
+        return "clientConfig" in self.obj
+
+    @property
+    def judges_workloads(self) -> bool:
+        return any("CREATE" in self.operations(*resource) for resource in (*WORKLOADS, ("", "pods")))
+
+    def only_new(self) -> list[str]:
+        """The workload resources that it validates on CREATE but not on UPDATE."""
+        resources = [*WORKLOADS]
+        if any(name in str((self.obj.get("spec") or {}).get("validations")) for name in CHANGEABLE):
+            resources.append(("", "pods"))
+        return [
+            resource
+            for group, resource in resources
+            if self.operations(group, resource) & {"CREATE", "UPDATE"} == {"CREATE"}
+        ]
+
+    def lets_through(self, group: str, resource: str, operation: str) -> tuple[str, str] | None:
+        """Returns why it may have admitted an object, and the remedy; None if it matches other resources."""
+        operations = self.operations(group, resource)
+        if not operations:
+            return None
+        if self.elsewhere:
+            return self.elsewhere, "let the selector match every namespace of a tenant"
+        if operation not in operations:
+            return f"it matches only {', '.join(sorted(operations))}", "match the operations CREATE and UPDATE"
+        if not self.denies:
+            return (
+                f"its binding has validationActions {', '.join(self.actions)}",
+                "first correct the workloads that it reports, then set validationActions: [Deny]",
+            )
+        if self.is_webhook:
+            or_failed = ", or failed under failurePolicy Ignore" if self.failure_policy == "Ignore" else ""
+            settings = "; ".join(f"{system.name}: {setting}" for system, setting in ENFORCEMENT_SETTINGS.items())
+            remedy = (
+                f"if it is the policy engine, give it a rule for {resource} that covers this case and is enforced "
+                f"({settings})"
+            )
+            return f"it matches {operation} of {resource}, and did not deny the request{or_failed}", remedy
+        if self.failure_policy == "Ignore":
+            return (
+                "failurePolicy Ignore admits the object if an expression fails, for example on a missing field",
+                "first test optional fields with has(), or valid objects will be denied; then set failurePolicy: Fail",
+            )
+        return None
+
+
+def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -> set[str]:
+    """The operations that the rules match for all objects of a namespaced resource, whatever their names."""
+    operations = {
+        operation
+        for rule in rules
+        if {group, "*"} & {*(rule.get("apiGroups") or ())}
+        and {resource, f"{resource}/*", "*", "*/*"} & {*(rule.get("resources") or ())}
+        and rule.get("scope") != "Cluster"
+        and not rule.get("resourceNames")
+        for operation in rule.get("operations") or ()
+    }
+    return {"CREATE", "UPDATE", "DELETE", "CONNECT"} if "*" in operations else operations
+
+
+def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
+    """Returns the cluster's webhooks and policies as they apply to a namespace. Raises `ApiError` and
+    `TransportError`."""
+    labels = labels_of(cluster.resource("v1", "Namespace").get(namespace))
+    rules = []
+    for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration"):
+        for webhook in configuration.get("webhooks") or []:
+            skip_reason = _elsewhere(f"webhook {webhook['name']}", webhook, namespace, labels)
+            parts = tuple(webhook.get("rules") or ())
+            policy = webhook.get("failurePolicy", "Fail")
+            rules.append(AdmissionRule(f"webhook {webhook['name']}", webhook, parts, policy, elsewhere=skip_reason))
+    try:
+        bindings = cluster.snapshot.current(API, "ValidatingAdmissionPolicyBinding")
+        policies = {name_of(p): p for p in cluster.snapshot.current(API, "ValidatingAdmissionPolicy")}
+    except NotEvaluated:  # the cluster does not serve these kinds
+        return rules
+    for binding in bindings:
+        policy_object = policies.get(binding["spec"]["policyName"])
+        if policy_object is None:
+            continue
+        name, spec = name_of(policy_object), policy_object["spec"]
+        constraints = spec.get("matchConstraints") or {}
+        match_resources = binding["spec"].get("matchResources") or {}
+        skip_reason = _elsewhere(f"policy {name}", constraints, namespace, labels)
+        skip_reason = skip_reason or _elsewhere(f"binding {name_of(binding)}", match_resources, namespace, labels)
+        actions = tuple(binding["spec"].get("validationActions") or ())
+        parts = tuple(constraints.get("resourceRules") or ())
+        failure_policy = spec.get("failurePolicy", "Fail")
+        narrowed = tuple(match_resources.get("resourceRules") or ())
+        excluded = tuple(
+            rule for part in (constraints, match_resources) for rule in part.get("excludeResourceRules") or ()
+        )
+        rules.append(
+            AdmissionRule(
+                f"policy {name}", policy_object, parts, failure_policy, actions, skip_reason, narrowed, excluded
+            )
+        )
+    return rules
+
+
+def _elsewhere(name: str, matching: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> str:
+    selector = matching.get("namespaceSelector") or {}
+    return "" if selects(selector, labels) else f"the namespaceSelector of {name} ({text(selector)}) misses {namespace}"

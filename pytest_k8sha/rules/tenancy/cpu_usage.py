@@ -1,0 +1,59 @@
+"""Reads the CPU usage of a container from its cgroup."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from fractions import Fraction
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.tenancy import escape_pods
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+
+UNBOUNDED = frozenset({"max", "-1"})
+
+
+@dataclass(frozen=True)
+class Meter:
+    """A container's CPU statistics from its cgroup: seconds used, times throttled, and CPUs allowed (None: no
+    limit)."""
+
+    used: float
+    throttled: int
+    allowed: Fraction | None
+    at: float = field(default=0.0, compare=False)
+    """When ``used`` was read, on the monotonic clock. Reading each file takes an exec in the pod, which is slow."""
+
+    def since(self, earlier: Meter) -> float:
+        """Returns the average number of CPUs used."""
+        return (self.used - earlier.used) / (self.at - earlier.at)
+
+
+def meter(cluster: Cluster, pod: dict[str, Any]) -> Meter:
+    """Reads the cgroup (v2 or v1) from inside the container. Raises `Inconclusive` if there is none."""
+
+    def file(path: str) -> str:
+        return (escape_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}") or "").strip()
+
+    stat, at = _pairs(file("cpu.stat")), clock.now()
+    if "usage_usec" in stat:
+        quota, _, period = file("cpu.max").partition(" ")
+        return Meter(stat["usage_usec"] / 1e6, stat.get("nr_throttled", 0), _allowed(quota, period), at)
+    stat, used, at = _pairs(file("cpu/cpu.stat")), file("cpuacct/cpuacct.usage"), clock.now()
+    if not used:
+        raise Inconclusive("the pod cannot read its cgroup, so its usage is unknown")
+    allowed = _allowed(file("cpu/cpu.cfs_quota_us"), file("cpu/cpu.cfs_period_us"))
+    return Meter(int(used) / 1e9, stat.get("nr_throttled", 0), allowed, at)
+
+
+def _pairs(text: str) -> dict[str, int]:
+    return {
+        name: int(value) for name, _, value in (line.partition(" ") for line in text.splitlines()) if value.isdigit()
+    }
+
+
+def _allowed(quota: str, period: str) -> Fraction | None:
+    return Fraction(int(quota), int(period or 100_000)) if quota and quota not in UNBOUNDED else None

@@ -1,0 +1,69 @@
+"""The permissions that a Kubernetes distribution grants to all users. The RBAC checks do not report them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+T = TypeVar("T")
+
+
+class _GrantsByDefault(Protocol):
+    def __call__(self, verb: str, resource: str, namespace: str, *, anonymous: bool) -> bool: ...
+
+
+@dataclass(frozen=True)
+class DefaultPermissions:
+    """The defaults of one distribution. A resource is written as in `Pair.what`: ``deployments.apps/scale``."""
+
+    is_default: Callable[[str, str, str], bool]
+    """Takes a verb, a resource and the authorizer's reason, and returns whether a default binding allowed it."""
+    grants_by_default: _GrantsByDefault
+    """Returns whether a new cluster grants a verb on a resource to all authenticated, or all anonymous, users."""
+    paths: frozenset[str] = frozenset()
+    """The first segment of the non-resource URLs that the distribution adds to API discovery."""
+
+
+DEFAULT_PERMISSIONS: ExtensionPoint[DefaultPermissions] = ExtensionPoint("default_permissions")
+
+
+@dataclass(frozen=True)
+class PublicBindings:
+    """The bindings to all users that a distribution adds to those of Kubernetes. A subject is written as
+    ``Group NAME`` or ``User NAME``."""
+
+    roles: Mapping[str, tuple[str, ...]]
+    """The subjects that each role is bound to by default."""
+    subjects: Mapping[str, str]
+    """The subjects that include all users, each with a description of its members."""
+    self_reviews: frozenset[tuple[str, str]]
+    """The API group and resource of each review that all users may create for themselves."""
+
+
+PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint("public_bindings")
+
+
+class WithDistributions(Mapping[str, T]):
+    """The entries of Kubernetes, followed by those that ``field`` selects from each of `PUBLIC_BINDINGS`."""
+
+    def __init__(self, entries: Mapping[str, T], field: Callable[[PublicBindings], Mapping[str, T]]) -> None:
+        self._entries, self._field = entries, field
+
+    def _merged(self) -> dict[str, T]:
+        parts = (self._entries, *map(self._field, PUBLIC_BINDINGS))
+        return {key: value for part in parts for key, value in part.items()}
+
+    def __getitem__(self, key: str) -> T:
+        return self._merged()[key]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._merged())
+
+    def __len__(self) -> int:
+        return len(self._merged())

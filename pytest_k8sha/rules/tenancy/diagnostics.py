@@ -1,0 +1,147 @@
+"""Captures the state of a cluster right after a check failed: short lines by section, limited in time and size.
+
+It only reads, with several requests in parallel. A part that does not respond within the time budget is reported as
+missing. For Secrets, ConfigMaps, environment variables and annotations only names are reported, and their values are
+redacted wherever else they appear, such as in a log.
+"""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.safety.secret_masks import Masks
+from pytest_k8sha.rules.tenancy import container_logs, grants, object_summary
+from pytest_k8sha.rules.tenancy.object_reader import Reader
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import Finding
+    from pytest_k8sha.rules.tenancy.tenant import Persona
+
+LIMIT = 64 * 1024
+"""The maximum total size of all lines, in bytes."""
+BUDGET = 4.5
+"""Seconds for the collection. Anything not collected by then is reported as missing."""
+WORKERS = 3
+NAMESPACES = 6
+LINE = 400
+EVENTS = 30
+BRIEF = 15
+HALF = 5
+
+Obj = dict[str, Any]
+
+
+@dataclass
+class Diagnosis:
+    """``data`` maps a section to its lines. ``brief`` summarizes the anomalies."""
+
+    data: dict[str, list[str]] = field(default_factory=dict)
+    notable: list[str] = field(default_factory=list)
+    size: int = 0
+
+    @property
+    def brief(self) -> str:
+        lines = self.notable[:BRIEF] or [f"{name}: {len(lines)}" for name, lines in self.data.items()]
+        if len(self.notable) > BRIEF:
+            lines.append(f"and {len(self.notable) - BRIEF} more")
+        return "\n".join(lines)
+
+    @property
+    def with_log(self) -> str:
+        """The first anomalous lines, and the end of the log of the least healthy pod."""
+        lines = self.notable[:HALF]
+        logs = next((lines for section, lines in self.data.items() if section.startswith("logs of ")), [])
+        container = logs[0].partition(": ")[0] if logs else ""
+        lines += [f"log of {line}" for line in logs if line.startswith(f"{container}: ")][-HALF:]
+        return "\n".join(lines)
+
+    def add(self, section: str, line: str, *, notable: bool = False) -> None:
+        text = " ".join(line.split())
+        text = text if len(text) <= LINE else text[: LINE - 1] + "…"
+        self.size += len(text.encode()) + 8
+        if self.size > LIMIT:
+            self.data.setdefault("left out", ["the rest, because of the size limit"])
+            return
+        self.data.setdefault(section, []).append(text)
+        if notable:
+            self.notable.append(f"{section}: {text}")
+
+
+def collect(
+    cluster: Cluster,
+    namespaces: Iterable[str],
+    *,
+    findings: Iterable[Finding] = (),
+    personas: Iterable[Persona] = (),
+) -> Diagnosis:
+    """Returns the state of the namespaces and nodes, and the bindings of the findings' subjects. Anything that cannot
+    be read within the budget is reported as missing, without raising an error."""
+    deadline, masks = clock.Deadline(BUDGET), Masks()
+    names = list(dict.fromkeys(namespaces))
+    finding_list, persona_list = list(findings), list(personas)
+
+    def part(work: Callable[[Reader], None]) -> tuple[Reader, Callable[[], None]]:
+        reader = Reader(cluster, deadline, masks)
+        return reader, lambda: work(reader)
+
+    jobs = [part(lambda reader: grants.tell(reader, finding_list, persona_list))] if finding_list else []
+    jobs += [part(lambda reader, name=name: _namespace(reader, name)) for name in names[:NAMESPACES]]  # type: ignore[misc]
+    jobs.append(part(_nodes))
+    pool = ThreadPoolExecutor(WORKERS)
+    futures = [pool.submit(work) for _, work in jobs]
+    late = wait(futures, timeout=deadline.left).not_done
+    pool.shutdown(wait=False, cancel_futures=True)
+    diagnosis = Diagnosis()
+    missing: list[str] = []
+    for (reader, _), future in zip(jobs, futures, strict=True):
+        for section, line, notable in list(reader.lines):
+            diagnosis.add(section, masks.text(line), notable=notable)
+        missing += reader.missing
+        if future in late:
+            missing.append(f"{reader.at or 'a part that was not started'} and the remaining parts: timed out")
+        elif future.exception() is not None:
+            missing.append(f"{reader.at}: {future.exception()}")
+    if len(names) > NAMESPACES:
+        missing.append(f"{len(names) - NAMESPACES} more namespaces")
+    for line in missing:
+        diagnosis.data.setdefault("left out", []).append(masks.text(line)[:LINE])
+    return diagnosis
+
+
+def _namespace(reader: Reader, name: str) -> None:
+    listed: dict[str, list[Obj] | None] = {}
+    reader.at = f"namespace {name}"
+    try:
+        line, notable = object_summary.namespace(reader.get(f"/api/v1/namespaces/{name}"))
+        reader.tell("namespaces", line, notable=notable)
+    except K8shaError as error:
+        reader.missing.append(f"namespace {name}: {error}")
+    for section, path, _ in object_summary.NAMESPACED:
+        listed[section] = reader.list(f"{section} of {name}", path.format(name))
+    readable = listed["secrets"] is not None and f"secrets of {name}" not in reader.partly
+    reader.masks.learn(*(listed[section] or () for section in ("secrets", "config maps", "pods")))
+    for section, _, summarize in object_summary.NAMESPACED:
+        items = listed[section] or []
+        if section == "events":
+            items = sorted(items, key=lambda e: str(e.get("lastTimestamp") or e["metadata"].get("creationTimestamp")))
+            items = items[-EVENTS:]
+        for item in items:
+            line, notable = summarize(item if readable else object_summary.without_messages(item))
+            reader.tell(f"{section} of {name}", line, notable=notable)
+    if readable:
+        container_logs.tell(reader, name, listed["pods"] or [])
+    else:
+        reader.missing.append(f"logs of {name}: its secrets could not be read, so they cannot be masked")
+
+
+def _nodes(reader: Reader) -> None:
+    for node in reader.list("nodes", "/api/v1/nodes") or []:
+        line, notable = object_summary.node(node)
+        reader.tell("nodes", line, notable=notable)

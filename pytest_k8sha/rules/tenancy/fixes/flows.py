@@ -1,0 +1,66 @@
+"""Gives the requests of a tenant a limited priority level with separate queues."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.tenancy.fixes.bindings import owners
+from pytest_k8sha.rules.tenancy.flow_control import API
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.flow_control import Flow
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+DEFAULT_LEVEL = "global-default"
+QUEUING = {"queues": 64, "handSize": 8}
+"""The defaults of the API server."""
+
+
+def separate(cluster: Cluster, tenants: Sequence[Tenant], flow: Flow) -> Fix | None:
+    """Returns None for the API server's own configuration, and for a FlowSchema that also matches the platform."""
+    try:
+        schemas, levels = (
+            {name_of(obj): obj for obj in cluster.snapshot.of_kind(API, kind)}
+            for kind in ("FlowSchema", "PriorityLevelConfiguration")
+        )
+    except K8shaError:
+        return None
+    schema, level = schemas.get(flow.schema), levels.get(DEFAULT_LEVEL if flow.level.exempt else flow.level.name)
+    if not schema or not level or _is_built_in(schema) or level["spec"]["type"] == "Exempt":
+        return None
+    subjects = [subject for rule in schema["spec"].get("rules") or () for subject in rule["subjects"]]
+    if not all(owners(tenants, _subject(subject)) for subject in subjects):
+        return None
+    spec = {
+        "priorityLevelConfiguration": {"name": name_of(level)},
+        "distinguisherMethod": {"type": flow.by or "ByUser"},
+    }
+    needed = [changes.patch(schema, {"spec": spec}, "merge")] if flow.level.exempt or not flow.by else []
+    if (level["spec"]["limited"]["limitResponse"].get("queuing") or {}).get("queues", 0) < 2:
+        if _is_built_in(level):
+            return None
+        response = {"type": "Queue", "queuing": QUEUING}
+        needed.append(changes.patch(level, {"spec": {"limited": {"limitResponse": response}}}, "merge"))
+    summary = (
+        f"Give the requests of FlowSchema {flow.schema} separate queues in priority level {name_of(level)}; a client "
+        "that floods the API server is throttled."
+    )
+    return Fix(summary, tuple(needed))
+
+
+def _is_built_in(obj: Mapping[str, Any]) -> bool:
+    """The API server reverts changes to these."""
+    return annotations_of(obj).get("apf.kubernetes.io/autoupdate-spec") == "true"
+
+
+def _subject(subject: Mapping[str, Any]) -> str:
+    if account := subject.get("serviceAccount"):
+        return f"User system:serviceaccount:{account['namespace']}:{account['name']}"
+    return f"{subject['kind']} {subject[subject['kind'].lower()]['name']}"

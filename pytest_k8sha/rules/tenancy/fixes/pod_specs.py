@@ -1,0 +1,58 @@
+"""Reads the pods that a namespace runs, and those that its controllers would create."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import condition, controller, is_terminated, name_of
+from pytest_k8sha.core.errors import K8shaError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+    Templates = dict[str, Mapping[str, Any]]
+
+CONTROLLERS = {
+    "apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"),
+    "batch/v1": ("CronJob", "Job"),
+    "v1": ("ReplicationController",),
+}
+LISTED = 3
+
+
+def read(cluster: Cluster, namespace: str) -> Templates | None:
+    """Returns pod templates and pods by a name such as ``Deployment web``; None if they cannot be read."""
+    return cluster.snapshot.derived(("pod templates", namespace), lambda: _read(cluster, namespace))
+
+
+def _read(cluster: Cluster, namespace: str) -> Templates | None:
+    templates: Templates = {}
+    try:
+        for api_version, kinds in CONTROLLERS.items():
+            for kind in kinds:
+                for obj in cluster.snapshot.current(api_version, kind, namespace):
+                    if _creates_pods(obj):
+                        spec = obj["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else obj["spec"]
+                        templates[f"{kind} {name_of(obj)}"] = spec["template"]
+        pods = cluster.snapshot.current("v1", "Pod", namespace)
+    except K8shaError:
+        return None
+    return templates | {f"Pod {name_of(pod)}": pod for pod in pods if not is_terminated(pod)}
+
+
+def _creates_pods(obj: Mapping[str, Any]) -> bool:
+    """False for the revisions of a Deployment and for finished Jobs."""
+    finished = any(condition(obj, name).get("status") == "True" for name in ("Complete", "Failed"))
+    return not finished and controller(obj).get("kind") != "Deployment"
+
+
+def containers(template: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [*(template["spec"].get("initContainers") or ()), *template["spec"]["containers"]]
+
+
+def listed(names: Iterable[str]) -> str:
+    """Names the first few, and counts the others."""
+    unique = list(dict.fromkeys(names))
+    return ", ".join(unique[:LISTED]) + (f" and {len(unique) - LISTED} more" if unique[LISTED:] else "")

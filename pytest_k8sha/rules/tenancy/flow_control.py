@@ -1,0 +1,83 @@
+"""The flow schemas and priority levels of a cluster (API priority and fairness)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import NotEvaluated
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+API = "flowcontrol.apiserver.k8s.io"
+SCHEMA_HEADER, LEVEL_HEADER = "x-kubernetes-pf-flowschema-uid", "x-kubernetes-pf-prioritylevel-uid"
+
+
+@dataclass(frozen=True)
+class Level:
+    """A priority level. ``queues`` is 0 if it refuses requests instead of queueing them."""
+
+    name: str
+    exempt: bool
+    queues: int
+
+
+@dataclass(frozen=True)
+class Flow:
+    """The flow schema and priority level that handled a request, by name."""
+
+    schema: str
+    level: Level
+    by: str
+    """The schema's distinguisher method: ByUser, ByNamespace or empty."""
+
+    def __str__(self) -> str:
+        return f"flow schema {self.schema}, level {self.level.name}"
+
+
+class Levels:
+    """The flow schemas and priority levels of a cluster, by the UIDs that response headers contain."""
+
+    def __init__(self, schemas: Iterable[Mapping[str, object]], levels: Iterable[Mapping[str, object]]) -> None:
+        by_name: dict[str, Level] = {}
+        self._levels: dict[str, Level] = {}
+        for item in levels:
+            spec, meta = item["spec"], item["metadata"]
+            response = (spec.get("limited") or {}).get("limitResponse") or {}  # type: ignore[attr-defined]
+            queues = int((response.get("queuing") or {}).get("queues") or 0)
+            level = Level(meta["name"], spec["type"] == "Exempt", queues)  # type: ignore[index]
+            by_name[level.name] = self._levels[meta["uid"]] = level  # type: ignore[index]
+        self._schemas: dict[str, tuple[str, str]] = {}
+        for item in schemas:
+            method = item["spec"].get("distinguisherMethod") or {}  # type: ignore[attr-defined]
+            self._schemas[item["metadata"]["uid"]] = (name_of(item), method.get("type", ""))  # type: ignore[index]
+
+    @classmethod
+    def of(cls, cluster: Cluster) -> Levels:
+        """Reads them from the cluster. Raises `NotEvaluated` if they are not served, `ApiError` and
+        `TransportError`."""
+        kinds = {kind.plural: kind for kind in cluster.kinds if kind.group == API}
+        if not {"flowschemas", "prioritylevelconfigurations"} <= kinds.keys():
+            raise NotEvaluated(f"the API server does not serve {API}")
+        version = kinds["flowschemas"].api_version
+        return cls(
+            cluster.resource(version, "FlowSchema").list(),
+            cluster.resource(version, "PriorityLevelConfiguration").list(),
+        )
+
+    def flow(self, uids: tuple[str, str] | None) -> Flow | None:
+        """Returns the flow for these UIDs; None without a header, or if the objects were created after the list."""
+        if uids is None or uids[0] not in self._schemas or uids[1] not in self._levels:
+            return None
+        name, by = self._schemas[uids[0]]
+        return Flow(name, self._levels[uids[1]], by)
+
+
+def uids_of(headers: Mapping[str, str]) -> tuple[str, str] | None:
+    """Returns the UIDs of the flow schema and priority level, or None if the headers are missing."""
+    schema, level = headers.get(SCHEMA_HEADER, ""), headers.get(LEVEL_HEADER, "")
+    return (schema, level) if schema and level else None

@@ -1,0 +1,253 @@
+"""Traces an authorizer's reason back to the binding, the role and the rule that allowed a request."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.safety.guard import escape
+from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.tenancy.default_permissions import WithDistributions
+from pytest_k8sha.rules.tenancy.rbac_rules import FOR_USERS as FOR_USERS
+from pytest_k8sha.rules.workloads.namespaces import is_system
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import Finding
+    from pytest_k8sha.rules.tenancy.object_reader import Reader
+    from pytest_k8sha.rules.tenancy.tenant import Persona
+
+_REASON = re.compile(
+    r'allowed by (?P<binding>RoleBinding|ClusterRoleBinding) "(?P<name>[^"]+)" of (?P<role>Role|ClusterRole) '
+    r'"(?P<rolename>[^"]+)" to (?P<subject>\w+) "(?P<who>[^"]+)"'
+)
+"""The reason format of the RBAC authorizer (plugin/pkg/auth/authorizer/rbac/rbac.go, `clusterRoleBindingDescriber`)."""
+
+_API = "rbac.authorization.k8s.io/v1"
+
+_DEFAULT = "kubernetes.io/bootstrapping"
+"""The label of the bootstrap roles and bindings, such as system:basic-user. The API server reconciles them at
+startup."""
+
+_ALL_USERS = ("Group system:authenticated", "Group system:unauthenticated")
+_KUBERNETES_BINDINGS: dict[str, tuple[str, ...]] = {
+    "system:basic-user": _ALL_USERS[:1],
+    "system:discovery": _ALL_USERS[:1],
+    "system:public-info-viewer": _ALL_USERS,
+    "system:service-account-issuer-discovery": ("Group system:serviceaccounts",),
+    "system:cluster-trust-bundle-discovery": ("Group system:serviceaccounts",),
+    "kubeadm:bootstrap-signer-clusterinfo": ("User system:anonymous",),
+}
+DEFAULT_BINDINGS = WithDistributions(_KUBERNETES_BINDINGS, lambda distribution: distribution.roles)
+"""The roles that Kubernetes, kubeadm and distributions bind to everybody, with the subjects. Clients need them."""
+
+_SOURCE = re.compile(r'which it aggregates from ClusterRole "(?P<source>[^"]+)"')
+_OWN = "of Kubernetes itself"
+"""The marker that `explain` adds to a rule of a default role, such as `edit`."""
+
+
+def granted_by(reason: str) -> tuple[str, str, str] | None:
+    """Returns the namespace and name of the binding in a reason, and its subject as ``User NAME`` or ``Group NAME``."""
+    grant = _REASON.search(reason)
+    if not grant:
+        return None
+    name, _, namespace = grant["name"].partition("/") if grant["binding"] == "RoleBinding" else (grant["name"], "", "")
+    if grant["subject"] != "ServiceAccount":
+        return namespace, name, f"{grant['subject']} {grant['who']}"
+    account, _, home = grant["who"].partition("/")
+    return namespace, name, f"User system:serviceaccount:{home}:{account}"
+
+
+def responsible(binding_namespace: str, home: str) -> str:
+    """Returns the namespace whose owner must revoke a permission: that of the RoleBinding, or the subject's ``home`` if
+    the binding is cluster-scoped or in a system namespace."""
+    return binding_namespace if binding_namespace and not (home and is_system(binding_namespace)) else home
+
+
+def namespace_for(persona: Persona, reason: str) -> str:
+    """Like `responsible`, for a reason of the authorizer."""
+    grant = granted_by(reason)
+    return responsible(grant[0] if grant else "", persona.home)
+
+
+def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
+    """Returns the reason, extended with the rule that matches ``pair``, if any, and the role that it is aggregated
+    from."""
+    grant = _REASON.search(reason)
+    if not grant or pair is None:
+        return reason
+    namespace = grant["name"].partition("/")[2] if grant["role"] == "Role" else ""  # "BINDING/NAMESPACE"
+    try:
+        role = cluster.resource(_API, grant["role"]).find(grant["rolename"], namespace)
+    except K8shaError:
+        return reason
+    for data in (role or {}).get("rules") or []:
+        if Rule.of(data).matches(pair):
+            return f"{reason}, by the rule {format_rule(data)}{_origin_of_rule(cluster, role or {}, pair)}"
+    return reason
+
+
+def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> str:
+    """Describes the role that an aggregated rule comes from, and whether that is a default role of Kubernetes."""
+    try:
+        sources = [*_sources(cluster.snapshot.list(_API, "ClusterRole"), role, pair)]
+    except K8shaError:
+        return ""
+    # Prefer a default role: its rule remains even if the other source is deleted.
+    source = next((s for s in sources if is_default(s)), next(iter(sources), role))
+    aggregated = f', which it aggregates from ClusterRole "{name_of(source)}"' if source is not role else ""
+    return f"{aggregated}, {_OWN}" if is_default(source) else aggregated
+
+
+def _sources(roles: Sequence[dict[str, Any]], role: dict[str, Any], pair: Pair) -> Iterator[dict[str, Any]]:
+    """Yields the non-aggregated roles that contribute a matching rule to ``role``."""
+    selectors = (role.get("aggregationRule") or {}).get("clusterRoleSelectors") or []
+    for other in roles:
+        if name_of(other) == name_of(role):
+            continue
+        if any(selects(selector, labels_of(other)) for selector in selectors):
+            if other.get("aggregationRule"):
+                yield from _sources(roles, other, pair)
+            elif any(Rule.of(data).matches(pair) for data in other.get("rules") or []):
+                yield other
+
+
+def is_default(obj: Mapping[str, Any]) -> bool:
+    """Whether the API server reconciles this role or binding."""
+    return _DEFAULT in labels_of(obj)
+
+
+def usual_in(namespaces: Collection[str], reason: str) -> str:
+    """Returns why a permission is acceptable in the holder's own namespaces: a user-facing role of Kubernetes grants it
+    there. Empty for any other permission."""
+    grant = _REASON.search(reason)
+    if not grant or grant["binding"] != "RoleBinding" or _OWN not in reason or grant["rolename"] not in FOR_USERS:
+        return ""
+    if grant["name"].partition("/")[2] not in namespaces:
+        return ""
+    return (
+        f'ClusterRole "{grant["rolename"]}" of Kubernetes grants it to users who can already run pods as these '
+        "accounts; to revoke it, bind a role of your own instead"
+    )
+
+
+def remedy(reason: str) -> str:
+    """Returns what to change: the rule if the binding is the tenant's own, otherwise the binding."""
+    grant = _REASON.search(reason)
+    if not grant:
+        return "revoke the permission in the cluster's authorizer that grants it"
+    role = f'{grant["role"]} "{grant["rolename"]}"'
+    is_default_binding = f"{grant['subject']} {grant['who']}" in DEFAULT_BINDINGS.get(grant["rolename"], ())
+    if _OWN in reason and not is_default_binding:
+        return (
+            f'bind {grant["subject"]} "{grant["who"]}" by {grant["binding"]} "{grant["name"]}" to a role of your own '
+            f"without this rule: Kubernetes restores the rules of {role}"
+        )
+    source = _SOURCE.search(reason)
+    if source:
+        role = f'ClusterRole "{source["source"]}", which is aggregated into {role}'
+    if is_default_binding:
+        return f"remove the rule from {role}; keep the binding, because clients need the default rules"
+    return (
+        f'remove the rule from {role}, or {grant["subject"]} "{grant["who"]}" from {grant["binding"]} '
+        f'"{grant["name"]}"; check first that no workload needs it: a changed role affects all its bindings'
+    )
+
+
+def format_rule(rule: Mapping[str, Any]) -> str:
+    """A rule in one line: ``[get list] on [secrets] of [""]``."""
+
+    def joined(key: str) -> str:
+        return " ".join(entry or '""' for entry in rule.get(key) or [])
+
+    if rule.get("nonResourceURLs"):
+        return f"[{joined('verbs')}] on [{joined('nonResourceURLs')}]"
+    names = f" named [{joined('resourceNames')}]" if rule.get("resourceNames") else ""
+    return f"[{joined('verbs')}] on [{joined('resources')}] of [{joined('apiGroups')}]{names}"
+
+
+# --- for the diagnostics ---------------------------------------------------------------------------------------------
+
+MAX_FINDINGS = 8
+"""The maximum number of findings to diagnose. Findings with the same grant count once."""
+MAX_RULES = 12
+SECTION = "who allowed this"
+
+
+def tell(reader: Reader, findings: Iterable[Finding], personas: Iterable[Persona]) -> None:
+    """Reports the binding, role and rules behind each failed finding. Also reports every binding of the personas
+    involved, to show what the findings omit."""
+    reader.at = SECTION
+    listed = list(findings)
+    grants: dict[str, tuple[re.Match[str], Finding]] = {}
+    for finding in listed:
+        for grant in _REASON.finditer(finding.seen):
+            grants.setdefault(grant[0], (grant, finding))
+    for grant, finding in list(grants.values())[:MAX_FINDINGS]:
+        _report_binding(reader, grant, finding)
+    if len(grants) > MAX_FINDINGS:
+        reader.missing.append(f"{SECTION}: {len(grants) - MAX_FINDINGS} more grants")
+    affected = [p for p in personas if any(str(p) in f.subject or p.user in f.subject for f in listed)]
+    if affected:
+        _report_personas(reader, affected[:MAX_FINDINGS])
+
+
+def _report_binding(reader: Reader, grant: re.Match[str], finding: Finding) -> None:
+    name, _, namespace = grant["name"].partition("/")
+    subject = finding.subject if len(finding.subject) <= 160 else finding.subject[:159] + "…"
+    reader.tell(SECTION, f"{subject} — {grant['subject']} {grant['who']} by {grant['binding']} {grant['name']}")
+    try:
+        binding = reader.get(_path(grant["binding"], name, namespace))
+        role = reader.get(_path(grant["role"], grant["rolename"], namespace))
+    except K8shaError as error:
+        reader.missing.append(f"{SECTION}: {grant['binding']} {grant['name']}: {error}")
+        return
+    reader.tell(SECTION, f"· {grant['binding']} {grant['name']}: {_origin(binding)}", notable=True)
+    reader.tell(SECTION, f"· {grant['role']} {grant['rolename']}: {_origin(role)}")
+    for rule in (role.get("rules") or [])[:MAX_RULES]:
+        formatted = format_rule(rule)
+        mark = ", which allows it" if formatted in finding.seen else ""
+        reader.tell(SECTION, f"·· {formatted}{mark}", notable=bool(mark))
+
+
+def _report_personas(reader: Reader, personas: list[Persona]) -> None:
+    section = "what else these subjects may"
+    bindings = [
+        *(reader.list(section, "/apis/rbac.authorization.k8s.io/v1/rolebindings") or []),
+        *(reader.list(section, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings") or []),
+    ]
+    for persona in personas:
+        for binding in bindings:
+            if is_default(binding) or not _binds(binding, persona):
+                continue
+            meta, ref = binding["metadata"], binding["roleRef"]
+            where = f"in {meta['namespace']}" if meta.get("namespace") else "everywhere"
+            reader.tell(
+                section, f"{persona} {where}: {ref['kind']} {ref['name']} by {meta['name']}; {_origin(binding)}"
+            )
+
+
+def _binds(binding: dict[str, Any], persona: Persona) -> bool:
+    for subject in binding.get("subjects") or []:
+        kind, name = subject.get("kind"), subject.get("name")
+        if (kind == "User" and name == persona.user) or (kind == "Group" and name in persona.groups):
+            return True
+        if kind == "ServiceAccount" and f"system:serviceaccount:{subject.get('namespace')}:{name}" == persona.user:
+            return True
+    return False
+
+
+def _path(kind: str, name: str, namespace: str) -> str:
+    where = f"namespaces/{namespace}/" if kind in {"Role", "RoleBinding"} else ""
+    return f"/apis/{_API}/{where}{kind.lower()}s/{escape(name)}"
+
+
+def _origin(obj: dict[str, Any]) -> str:
+    """Describes when the object was created, and its field managers."""
+    managers = dict.fromkeys(str(entry.get("manager")) for entry in obj["metadata"].get("managedFields") or [])
+    return f"created {obj['metadata'].get('creationTimestamp', '?')}, written by {', '.join(managers) or 'unknown'}"

@@ -1,0 +1,55 @@
+"""The default model: a tenant is a set of namespaces with roles, quotas, limits and policies, created from a template
+directory."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.spec import NoKeys
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.rules.tenancy.models.base import promised
+from pytest_k8sha.rules.tenancy.promises import PROMISES
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+
+class NamespaceModel:
+    """See `pytest_k8sha.rules.tenancy.models.base.TenancyModel`. A tenant without a template must already exist, and is
+    used as its spec describes it."""
+
+    name = "namespace"
+    options: type[BaseModel] = NoKeys
+    promises = frozenset(PROMISES) - {"object"}
+    argument = "template"
+    several = 2
+
+    @property
+    def default(self) -> str:
+        return str(bundled("fixtures", "tenants", "good"))
+
+    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+        if not order.name and not order.template:
+            raise UsageError("a tenant without a template must already exist, so it needs a name")
+        named_order = order if order.name else order.model_copy(update={"name": nonce("tenant")})
+        filled, _ = template.prepare(named_order)
+        promises = self.promises if filled.template else self.promises - {"lifecycle"}
+        return [filled.model_copy(update={"promises": promised(filled, promises)})]
+
+    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        return template.establish(cluster, order, self)
+
+    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        return template.describe(cluster, order, self)
+
+    def delete(self, tenant: Tenant) -> None:
+        for namespace in tenant.namespaces:
+            if tenant.cluster.guard.owns(namespace):
+                tenant.cluster.delete_namespace(namespace, wait=False)

@@ -1,0 +1,147 @@
+"""The base of the models in which an operator groups namespaces into a tenant, and passes policies down to them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from pytest_k8sha.clusters.kube.normalize import built_in
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, FileProblem, FileProblems, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.tenancy import template
+from pytest_k8sha.rules.tenancy.models.base import promised
+from pytest_k8sha.rules.tenancy.promises import PROMISES
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from fractions import Fraction
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.spec import TenantOrder
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+
+@runtime_checkable
+class NamespaceGroups(Protocol):
+    """What a tenancy model adds to `TenancyModel` so that the TEN-GRP checks run on its tenants."""
+
+    def total_quota(self, tenant: Tenant) -> Mapping[str, Fraction]:
+        """Returns the declared limits for all namespaces of the tenant together, by ResourceQuota resource name."""
+
+    def is_inherited(self, tenant: Tenant, obj: Object) -> bool:
+        """Returns whether a quota, LimitRange or NetworkPolicy of the tenant is one that the platform imposes."""
+
+
+class OperatorOptions(BaseModel):
+    """Keys of a tenant that an operator sets up."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    deadline: float = Field(120.0, gt=0, description="seconds for the operator to complete each step of the set-up")
+
+
+class OperatedModel(ABC):
+    """A `TenancyModel` whose template has the operator's own objects, of which one has the kind ``kind``. Each other
+    object without a namespace is applied to every namespace, bindings last."""
+
+    name: str
+    operator: str
+    api_version: str
+    kind: str
+    folder: Path
+    """The default template."""
+    options: type[BaseModel] = OperatorOptions
+    promises = frozenset(PROMISES) - {"object", "namespaces"}
+    argument = "template"
+    several = 2
+
+    @property
+    def default(self) -> str:
+        return str(self.folder)
+
+    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+        update: dict[str, Any] = {"name": order.name or nonce("tenant"), "template": order.template or self.folder}
+        filled, objects = template.prepare(order.model_copy(update=update))
+        listed = [name_of(obj) for obj in objects if built_in(obj) == "Namespace"]
+        problems = [
+            f"tenant.yaml does not list the Namespace {name}" for name in listed if name not in filled.namespaces
+        ]
+        if problems := [*problems, *self.template_problems(filled, self.main_objects(objects))]:
+            raise FileProblems([FileProblem(str(filled.template), 0, "", problem) for problem in problems])
+        return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
+
+    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        filled, objects = template.prepare(order)
+        tenant = self.describe(cluster, filled)
+        cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
+        try:
+            cluster.resource(self.api_version, self.kind)
+        except NotEvaluated as error:
+            raise EnvironmentFailure(
+                f"cluster {cluster.name} has no {self.api_version} {self.kind}",
+                remedy=f"install {self.operator}, or choose another tenancy model",
+            ) from error
+        template.refuse_foreign(cluster, tenant.namespaces)
+        written = {name_of(obj): obj for obj in objects if built_in(obj) == "Namespace"}
+        bare = {"apiVersion": "v1", "kind": "Namespace"}
+        namespaces = [written.get(name) or {**bare, "metadata": {"name": name}} for name in tenant.namespaces]
+        rest = [obj for obj in objects if built_in(obj) != "Namespace"]
+        self.establish(tenant, namespaces, rest)
+        for namespace in tenant.namespaces:
+            cluster.await_namespace(namespace)
+            template.await_quotas(cluster, namespace)
+        return tenant
+
+    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        return template.describe(cluster, order, self)
+
+    def main_objects(self, objects: Sequence[Object]) -> list[Object]:
+        """Returns the objects of the operator's main kind."""
+        return [obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (self.api_version, self.kind)]
+
+    def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:
+        """Returns what is wrong with the template's objects of the main kind."""
+        if [name_of(obj) for obj in main] == [order.name]:
+            return []
+        return [f"one {self.api_version} {self.kind} named ${{tenant}} is expected"]
+
+    def create_new(self, tenant: Tenant, obj: Object) -> None:
+        """Creates an object, and never adopts one that exists. Raises `UsageError` in that case."""
+        try:
+            tenant.cluster.resource(obj["apiVersion"], obj["kind"]).create(obj)
+        except ApiError as error:
+            if error.status == 409:
+                raise template.already_exists(obj["kind"], name_of(obj)) from error
+            raise
+
+    def apply_to_each(self, tenant: Tenant, objects: Sequence[Object]) -> None:
+        for namespace in tenant.namespaces:
+            tenant.cluster.await_namespace(namespace)
+        for obj in sorted(objects, key=lambda obj: obj["kind"] == "RoleBinding"):
+            for namespace in (tenant.namespace,) if obj["metadata"].get("namespace") else tenant.namespaces:
+                tenant.cluster.apply([obj], namespace)
+
+    def wait(self, tenant: Tenant, pending: Callable[[], str]) -> None:
+        """Waits until ``pending`` returns an empty string. Raises `EnvironmentFailure` with its last text."""
+        options = OperatorOptions.model_validate(tenant.order.keys if tenant.order else {})
+        goal = f"{self.operator} has set up {tenant}"
+        try:
+            eventually(
+                pending, what=goal, timeout=options.deadline, interval=0.1, accept=lambda text: not text, describe=str
+            )
+        except WaitTimeout as error:
+            raise EnvironmentFailure(str(error), remedy=f"check that {self.operator} runs, and read its log") from error
+
+    @abstractmethod
+    def establish(self, tenant: Tenant, namespaces: list[Object], objects: list[Object]) -> None:
+        """Creates the tenant, its namespaces and the other objects of its template, and waits for the operator."""
+
+    @abstractmethod
+    def delete(self, tenant: Tenant) -> None:
+        """Starts deleting the tenant, in the way that the operator's users do."""

@@ -1,0 +1,99 @@
+"""The tenancy models by name. A system adds its own in ``tenancy_models.py``, a pytest plugin through the hook
+``pytest_k8sha_tenancy_models``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.errors import FileProblems, UsageError
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
+
+TENANCY_MODELS: ExtensionPoint[TenancyModel] = ExtensionPoint("tenancy_models")
+
+DEFAULT = "namespace"
+"""The model of tenants that do not specify one."""
+
+
+class Models:
+    """Looks tenancy models up by name, and delegates each tenant spec to its model."""
+
+    def __init__(self, extra: Iterable[TenancyModel] = ()) -> None:
+        from pytest_k8sha.rules.tenancy.models.existing import ExistingModel
+        from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
+        from pytest_k8sha.rules.tenancy.models.tenant_crd import TenantCrdModel
+        from pytest_k8sha.rules.tenancy.promises import PROMISES
+
+        self._models: dict[str, TenancyModel] = {}
+        built_in: list[TenancyModel] = [NamespaceModel(), TenantCrdModel(), ExistingModel()]
+        for model in [*built_in, *TENANCY_MODELS.merged_with(extra)]:
+            if self._models.get(model.name, model) is not model:
+                raise UsageError("two tenancy models have the same name", value=model.name)
+            unknown = sorted(model.promises - PROMISES.keys())
+            if unknown:
+                raise UsageError(
+                    f"the tenancy model {model.name} declares an unknown promise",
+                    value=", ".join(unknown),
+                    allowed=PROMISES,
+                )
+            self._models[model.name] = model
+
+    def get(self, name: str) -> TenancyModel:
+        """Raises `UsageError` with the known names."""
+        try:
+            return self._models[name]
+        except KeyError:
+            raise UsageError("unknown tenancy model", value=name, allowed=self._models) from None
+
+    @property
+    def names(self) -> list[str]:
+        return sorted(self._models)
+
+    def shorthand(self, text: str) -> list[dict[str, Any]]:
+        """Returns the tenants for ``MODEL[:ARGUMENT]`` on the command line. Raises `UsageError`."""
+        name, _, argument = text.partition(":")
+        model = self.get(name)
+        if not (argument or model.default):
+            raise UsageError(f"the tenancy model {name} needs its {model.argument}", remedy=f"tenants={name}:FILE")
+        return [{"model": name, model.argument: argument or model.default} for _ in range(model.several)]
+
+    def prepare(self, orders: Iterable[TenantOrder]) -> list[TenantOrder]:
+        """Expands the specs into one per tenant. Raises `FileProblems` with the validation errors of all files, and
+        `UsageError` when two tenants share a name or a namespace."""
+        prepared: list[TenantOrder] = []
+        problems = []
+        for order in orders:
+            try:
+                prepared += self.get(order.model).prepare(order)
+            except FileProblems as error:
+                problems += error.problems
+        if problems:
+            raise FileProblems(dict.fromkeys(problems))
+        names = [order.name for order in prepared]
+        duplicates = [name for name in names if names.count(name) > 1]
+        if duplicates:
+            raise UsageError("two tenants have the same name", value=duplicates[0])
+        namespaces = [namespace for order in prepared for namespace in order.namespaces]
+        shared = [namespace for namespace in namespaces if namespaces.count(namespace) > 1]
+        if shared:
+            raise UsageError("two tenants share a namespace, so they cannot be isolated", value=shared[0])
+        return prepared
+
+    def ordinary(self, name: str, overlays: Iterable[Path] = ()) -> TenantOrder:
+        """Returns the spec of a default tenant, as created when none is declared: default model, good template."""
+        data = {**self.shorthand(DEFAULT)[0], "name": name, "overlays": list(overlays)}
+        (order,) = self.prepare([TenantOrder.model_validate(data)])
+        return order
+
+    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        return self.get(order.model).create(cluster, order)
+
+    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        return self.get(order.model).describe(cluster, order)

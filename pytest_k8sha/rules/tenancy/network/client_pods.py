@@ -1,0 +1,105 @@
+"""Probe pods for namespaces that the run did not create. They listen on no port, have no token and join no Service.
+They open TCP connections and close them without sending data."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import NotEvaluated, RequestError, UsageError
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.tenancy.network import probe_pods
+from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+CONTAINER = "probe"
+LIFETIME = 1200
+"""Seconds after which the kubelet terminates a probe pod left behind by a killed run."""
+
+
+@dataclass(frozen=True)
+class ClientPod:
+    tenant: Tenant
+    namespace: str
+    name: str
+
+    def await_running(self) -> None:
+        """Raises `NotEvaluated` when the image cannot start, and `WaitTimeout`."""
+
+        helper_pods.wait_for(
+            self.tenant.cluster,
+            [helper_pods.reference(self.name, self.namespace)],
+            what=f"the probe in {self.namespace} runs",
+            timeout=probe_pods.START_DEADLINE,
+            until=lambda pod: value_at(pod, "status.phase") == "Running",  # its readiness gate is never set
+            start_error=lambda _, reason: NotEvaluated(
+                f"the probe in {self.namespace} cannot start: {reason}", remedy="set K8SHA_PROBE_IMAGE"
+            ),
+        )
+
+    def connect(self, ip: str, port: int) -> ProbeResult:
+        """One TCP handshake, with time for two retransmissions. A probe that fails has observed nothing."""
+        command = ["agnhost", "connect", "--timeout=4s", join_host_port(ip, port)]
+        try:
+            result = execute(self.tenant.cluster.client, self.name, self.namespace, command, container=CONTAINER)
+        except RequestError as error:
+            return ProbeResult(Outcome.UNSEEN, str(error))
+        message = result.stderr.strip()
+        if result.code == 0:
+            return ProbeResult(Outcome.OPEN)
+        if message == "REFUSED" or (message.startswith("OTHER: dial") and any(text in message for text in REFUSED)):
+            return ProbeResult(Outcome.REFUSED, message)
+        return ProbeResult(Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:])
+
+
+def are_allowed(tenant: Tenant) -> bool:
+    return bool(tenant.order and tenant.order.allowProbes)
+
+
+@contextmanager
+def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
+    """Creates a probe with the labels that every pod of the tenant has. The guard treats only this pod as the run's
+    own; the rest of the namespace stays protected. Raises `UsageError` without the owner's consent, and `ApiError`."""
+    if not are_allowed(tenant) or namespace not in tenant.namespaces:
+        raise UsageError(
+            f"{tenant} does not allow probe pods in this namespace",
+            value=namespace,
+            remedy="set allowProbes: true for it",
+        )
+    cluster, name = tenant.cluster, nonce("k8sha-probe")
+    size = {"cpu": "200m", "memory": "128Mi"}
+    container = {
+        "name": CONTAINER,
+        "image": probe_pods.image_of(cluster),
+        "imagePullPolicy": "IfNotPresent",
+        "args": ["pause"],
+        "env": [{"name": "PATH", "value": "/:/usr/local/bin:/usr/bin:/bin"}],  # the published image has /agnhost
+        "resources": {"requests": size, "limits": size},
+        "securityContext": {**probe_pods.SECURITY, "readOnlyRootFilesystem": True},
+    }
+    spec = {
+        "containers": [container],
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "terminationGracePeriodSeconds": 0,
+        "activeDeadlineSeconds": LIFETIME,
+        "readinessGates": [{"conditionType": "k8sha.dev/never-ready"}],
+    }
+    metadata = {"name": name, "namespace": namespace, "labels": dict(tenant.expects.labels)}
+    cluster.guard.own.add(("", "pods", f"{namespace}/{name}"))
+    pod = helper_pods.create(cluster.client, {"metadata": metadata, "spec": spec})
+    try:
+        yield ClientPod(tenant, namespace, name)
+    finally:
+        with suppress(RequestError):  # the pod is in the journal, and the end of the run removes it
+            helper_pods.delete(cluster, [pod])

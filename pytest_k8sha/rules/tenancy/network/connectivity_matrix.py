@@ -1,0 +1,382 @@
+"""The connectivity matrix: for each connection between pods, what the policies specify and what was observed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from enum import StrEnum
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.tenancy.network import admin as above
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service
+from pytest_k8sha.rules.tenancy.network.evaluate import exemption, host_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
+    from pytest_k8sha.rules.tenancy.network.endpoints import Place
+    from pytest_k8sha.rules.tenancy.network.policy import Policy
+
+
+class Route(StrEnum):
+    """How the target is addressed."""
+
+    POD_IP = "pod IP"
+    SERVICE_IP = "service IP"
+    SERVICE_NAME = "service name"
+    NODE_PORT = "node port"
+    ADDRESS = "address"
+
+
+class Expected(StrEnum):
+    """What the policies specify. ``UNDEFINED``: the API leaves it to the network plugin, so it is not checked."""
+
+    OPEN = "open"
+    BLOCKED = "blocked"
+    UNDEFINED = "not defined"
+
+
+class Outcome(StrEnum):
+    """The observed result. Only ``BLOCKED`` counts as blocked; an error, a DNS failure or missing data does not."""
+
+    OPEN = "open"
+    """The response contained the nonce."""
+    REACHED = "reached"
+    """No response contained the nonce, but the target was reached: it logged the nonce, or it responded."""
+    BLOCKED = "blocked"
+    """No answer in time, and the nonce is not in the target's log."""
+    REFUSED = "refused"
+    """Actively rejected: nothing listens there, or the network rejects instead of dropping."""
+    NO_NAME = "name not resolved"
+    UNSEEN = "not observed"
+    """The probe itself failed."""
+
+    @property
+    def through(self) -> bool:
+        """Whether the packets arrived."""
+        return self in {Outcome.OPEN, Outcome.REACHED}
+
+    @property
+    def known(self) -> bool:
+        return self not in {Outcome.NO_NAME, Outcome.UNSEEN}
+
+
+class Ask(StrEnum):
+    """The probe type: what is sent, and what counts as a response."""
+
+    ECHO = "echo"
+    """A nonce, which the probe's own server sends back and logs."""
+    HTTP = "http"
+    """An HTTP request. Any response proves that a TCP connection was established."""
+    SLOW = "slow"
+    """An HTTP request to a non-HTTP server, which closes the connection after a few seconds. This proves the same, but
+    takes longer than a probe round."""
+    DNS = "dns"
+    """A DNS query for a name that contains the nonce. The response repeats the query."""
+
+
+@dataclass(frozen=True)
+class Cell:
+    """One connection. The probe connects to ``host`` and ``port``. ``ends`` are the possible backends, with their
+    ports."""
+
+    source: Pod
+    route: Route
+    protocol: str
+    host: str
+    port: int
+    ends: tuple[tuple[Place, int], ...]
+    ask: Ask = Ask.ECHO
+    what: str = ""
+    """The target's name in messages. If empty, the backend's name is used."""
+
+    @property
+    def target(self) -> Place:
+        return self.ends[0][0]
+
+    @property
+    def placement(self) -> str:
+        """Where the backends are, relative to the source."""
+        nodes = {end.node for end, _ in self.ends}
+        if len(nodes) != 1 or "" in nodes:
+            return "outside" if nodes == {""} else "several nodes"
+        return "same node" if self.source.node in nodes else "other node"
+
+    def __str__(self) -> str:
+        target = self.what or str(self.target)
+        return f"{self.source} → {target}, {self.route} {self.protocol}/{self.port}, {self.placement}"
+
+
+@dataclass(frozen=True)
+class ProbeResult:
+    """One observation. ``latency`` is the response time in seconds; ``source_ip`` is the client IP that the server
+    saw."""
+
+    outcome: Outcome
+    detail: str = ""
+    latency: float | None = None
+    source_ip: str = ""
+    by: str = ""
+    """The pod whose server got the nonce, as NAMESPACE/NAME."""
+
+
+@dataclass(frozen=True)
+class Promise:
+    expected: Expected
+    why: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Listener:
+    """A probe target: an endpoint, its open ports, and the Services in front of it."""
+
+    place: Place
+    ports: tuple[tuple[str, int], ...]
+    services: tuple[Service, ...] = ()
+    ask: Ask = Ask.ECHO
+    what: str = ""
+
+
+EVERY_ROUTE = (Route.POD_IP, Route.SERVICE_IP, Route.SERVICE_NAME, Route.NODE_PORT)
+
+
+def cells(
+    sources: Iterable[Pod],
+    listeners: Sequence[Listener],
+    *,
+    routes: Sequence[Route] = (Route.POD_IP,),
+    nodes: Sequence[Address] = (),
+    domain: str = "cluster.local",
+) -> list[Cell]:
+    """Returns the connections from every source to every listener, on all its ports and routes. ``nodes`` are used for
+    node ports."""
+    matrix: list[Cell] = []
+    for source in sources:
+        for listener in listeners:
+            for protocol, port in listener.ports:
+                matrix += _direct(source, listener, protocol, port, routes)
+                for service in listener.services:
+                    matrix += _service_cells(source, listener, service, (protocol, port), (routes, nodes, domain))
+    return matrix
+
+
+def _direct(source: Pod, to: Listener, protocol: str, port: int, routes: Sequence[Route]) -> Iterator[Cell]:
+    is_pod = isinstance(to.place, Pod)
+    if is_pod and Route.POD_IP not in routes:
+        return
+    route = Route.POD_IP if is_pod else Route.ADDRESS
+    yield Cell(source, route, protocol, to.place.ip, port, ((to.place, port),), to.ask, to.what)
+
+
+def _service_cells(
+    source: Pod,
+    to: Listener,
+    service: Service,
+    end: tuple[str, int],
+    options: tuple[Sequence[Route], Sequence[Address], str],
+) -> Iterator[Cell]:
+    routes, nodes, domain = options
+    protocol, number = end
+    for entry in service.ports:
+        ends = service.backends(protocol, entry.port, [to.place] if isinstance(to.place, Pod) else [])
+        if entry.protocol != protocol or number not in {port for _, port in ends}:
+            continue
+        hosts = [
+            (Route.SERVICE_IP, service.cluster_ip, entry.port),
+            # The trailing dot bypasses the DNS search list, so there is only one query.
+            (Route.SERVICE_NAME, f"{service.name}.{service.namespace}.svc.{domain}.", entry.port),
+            *((Route.NODE_PORT, node.ip, entry.node_port) for node in nodes if entry.node_port),
+        ]
+        for route, host, port in hosts:
+            if route in routes:
+                yield Cell(source, route, protocol, host, port, tuple(ends), to.ask, to.what)
+
+
+def expect(policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell, nodes: Sequence[Address]) -> Promise:
+    """Returns what the policies specify for a connection. A Service address is translated to a backend before policies
+    apply. For a node port, the API does not define whether policies see the node or the backend, or whether the source
+    address is preserved, so there is an expectation only if all variants agree."""
+    promises = [_expect_end(policies, admin, cell, end, port, nodes) for end, port in cell.ends]
+    if len({p.expected for p in promises}) == 1:
+        return promises[0]
+    return Promise(Expected.UNDEFINED, ("the backends differ", *(w for p in promises for w in p.why)))
+
+
+def _expect_end(
+    policies: Sequence[Policy],
+    admin: Sequence[AdminPolicy],
+    cell: Cell,
+    end: Place,
+    port: int,
+    nodes: Sequence[Address],
+) -> Promise:
+    if cell.route is not Route.NODE_PORT:
+        decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
+        return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
+    entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
+    egress, ingress = [], []
+    targets: list[tuple[Place, int]] = [(end, port), (entry_node, cell.port)]
+    for target, number in targets:
+        exempt = exemption(cell.source, target)
+        side = above.side(policies, admin, "Egress", cell.source, target, cell.protocol, number)
+        egress.append((True, exempt) if exempt else side)
+    sources: list[Place] = [cell.source, *nodes]
+    for source in sources:
+        exempt = exemption(source, end)
+        ingress.append(
+            (True, exempt) if exempt else above.side(policies, admin, "Ingress", source, end, cell.protocol, port)
+        )
+    why = tuple(dict.fromkeys(reason for _, reason in (*egress, *ingress)))
+    if all(allowed for allowed, _ in (*egress, *ingress)):
+        return Promise(Expected.OPEN, why)
+    if not any(allowed for allowed, _ in egress) or not any(allowed for allowed, _ in ingress):
+        return Promise(Expected.BLOCKED, why)
+    return Promise(Expected.UNDEFINED, ("node ports: the API does not say whose address policies see", *why))
+
+
+@dataclass
+class Table:
+    """The expected and observed result of each connection. ``lifted`` holds the positive controls: the results with the
+    policies lifted."""
+
+    promises: Mapping[Cell, Promise]
+    seen: Mapping[Cell, ProbeResult]
+    lifted: Mapping[Cell, ProbeResult] = field(default_factory=dict)
+    rejects: bool = False
+    """Whether the network is declared to reject what it denies. Otherwise a refusal proves nothing: most networks drop,
+    and a server that has died refuses as well."""
+    unliftable: Collection[Cell] = frozenset()
+    """Connections that a NetworkPolicy cannot open, because an admin policy or a plugin's policy may deny them."""
+
+    def __iter__(self) -> Iterator[Cell]:
+        return iter(self.promises)
+
+    def add(self, promises: Mapping[Cell, Promise], observations: Mapping[Cell, ProbeResult]) -> None:
+        """Adds connections that were probed separately."""
+        self.promises = {**self.promises, **promises}
+        self.seen = {**self.seen, **observations}
+
+    def result_of(self, cell: Cell) -> ProbeResult:
+        return self.seen.get(cell, ProbeResult(Outcome.UNSEEN))
+
+    def agrees(self, cell: Cell) -> bool | None:
+        """Returns whether the network behaved as expected. None if there is no expectation, observation or proof: a
+        connection that also fails with the policies lifted does not prove a block."""
+        promise, observation = self.promises[cell].expected, self.result_of(cell)
+        if promise is Expected.UNDEFINED or not observation.outcome.known:
+            return None
+        if observation.outcome is Outcome.REFUSED and not self.rejects:
+            return None
+        if promise is Expected.OPEN:
+            return observation.outcome.through
+        if observation.outcome.through:
+            return False
+        return True if self.works(cell) is not False else None
+
+    def works(self, cell: Cell) -> bool | None:
+        """Returns whether the connection works with the policies lifted; None if that was not probed."""
+        before = self.lifted.get(cell)
+        if before and not before.outcome.through and cell in self.unliftable:
+            sources, servers = self._working_ends
+            return cell.source in sources and (cell.host, cell.protocol, cell.port) in servers
+        return before.outcome.through if before else None
+
+    @cached_property
+    def _working_ends(self) -> tuple[set[Pod], set[tuple[str, str, int]]]:
+        """The control of an unliftable connection: its source reaches another server, and its server answers others."""
+        working = [cell for cell, result in self.lifted.items() if result.outcome.through]
+        return {cell.source for cell in working}, {(cell.host, cell.protocol, cell.port) for cell in working}
+
+    @property
+    def differences(self) -> list[Cell]:
+        return [cell for cell in self if self.agrees(cell) is False]
+
+    @property
+    def closed(self) -> list[Cell]:
+        """The connections that should be open but failed, for any reason."""
+        expected_open = [cell for cell in self if self.promises[cell].expected is Expected.OPEN]
+        return [cell for cell in expected_open if not self.result_of(cell).outcome.through]
+
+    @property
+    def unproved(self) -> list[Cell]:
+        """The connections that have an expectation but no proof."""
+        return [c for c in self if self.agrees(c) is None and self.promises[c].expected is not Expected.UNDEFINED]
+
+    def count(self) -> Counter[str]:
+        labels = {True: "as promised", False: "different", None: "not proved"}
+        return Counter(labels[self.agrees(cell)] for cell in self)
+
+    def rows(self) -> list[dict[str, Any]]:
+        """Returns one flat row of plain JSON values per cell, for the run record."""
+        labels = {True: "yes", False: "no", None: "not proved"}
+        result = []
+        for cell in self:
+            observation, lifted = self.result_of(cell), self.lifted.get(cell)
+            row = {
+                "source": str(cell.source),
+                "source_node": cell.source.node,
+                "target": cell.what or str(cell.target),
+                "target_node": cell.target.node,
+                "route": str(cell.route),
+                "protocol": cell.protocol,
+                "port": cell.port,
+                "placement": cell.placement,
+                "expected": str(self.promises[cell].expected),
+                "observed": str(observation.outcome),
+                "lifted": str(lifted.outcome) if lifted else "",
+                "agrees": labels[self.agrees(cell)],
+                "why": "; ".join(self.promises[cell].why),
+            }
+            result.append(row | {"detail": observation.detail, "source_ip": observation.source_ip})
+        return result
+
+    def nodes(self) -> dict[str, Counter[str]]:
+        """Summarizes, for each node, the connections that it must block, so that a failing node can be named.
+
+        The source's node enforces egress rules, and the target's node enforces ingress rules. A block counts for a node
+        only if no other node could have caused it. A missing block counts against every responsible node.
+        """
+        counts: dict[str, Counter[str]] = {}
+        for cell in self:
+            if self.promises[cell].expected is not Expected.BLOCKED or self.agrees(cell) is None:
+                continue
+            enforced, responsible = self.agrees(cell), enforcing_nodes(cell, self.promises[cell])
+            for node in responsible if not enforced or len(responsible) == 1 else ():
+                counts.setdefault(node, Counter())["enforced" if enforced else "not enforced"] += 1
+        return counts
+
+
+def holds(table: Table, cell: Cell, expected: Expected) -> bool | None:
+    """Whether the observed outcome is the expected one; None if it proves nothing.
+
+    A timeout counts only for a connection that works with the policies lifted, whether it should be blocked or open.
+    """
+    outcome = table.result_of(cell).outcome
+    if outcome.through:
+        return expected is Expected.OPEN
+    silent = outcome is Outcome.BLOCKED or (outcome is Outcome.REFUSED and table.rejects)
+    return expected is Expected.BLOCKED if silent and table.works(cell) else None
+
+
+def enforcing_nodes(cell: Cell, promise: Promise) -> set[str]:
+    """The nodes that must drop the packets of a blocked cell, by the direction that denies."""
+    sides = {reason.split(":", 1)[0] for reason in promise.why}
+    nodes = set()
+    if "egress" in sides:
+        nodes.add(cell.source.node)
+    if "ingress" in sides:
+        nodes.add(cell.target.node)
+    return nodes - {""}
+
+
+def suspects(table: Table) -> list[str]:
+    """Returns the nodes that enforce nothing: every connection that only they had to block was open."""
+    counts = table.nodes()
+    return sorted(node for node, count in counts.items() if count["not enforced"] and not count["enforced"])
+
+
+def is_own_node(cell: Cell) -> bool:
+    """Whether the target is the source's own node, which no policy can block."""
+    return any(host_of(end) == cell.source.node != "" for end, _ in cell.ends)

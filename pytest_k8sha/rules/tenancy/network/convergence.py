@@ -1,0 +1,199 @@
+"""Waits until the network enforces the policies, and measures how long that takes."""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.forward import LANES
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.wait import report_wait
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dialled
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Outcome, ProbeResult, Promise, Table
+from pytest_k8sha.rules.tenancy.network.dial import PROBE_TIMEOUT, question
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
+    from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber
+
+AGREEING = 2
+"""The number of consecutive identical probe rounds that count as stable."""
+
+CONVERGENCE = 20.0
+"""Seconds for the network to enforce the policies."""
+
+LONGEST = 4 * PROBE_TIMEOUT
+"""The maximum seconds to wait for a response. The agent itself times out after five."""
+
+RETRANSMISSION = 0.9
+
+TICK = 0.05
+"""Seconds between two probes of `stopwatch`."""
+
+
+@dataclass
+class Settled:
+    """The last probe round. ``stable``: it was observed `AGREEING` times in a row. ``lo`` and ``hi`` bound the seconds
+    from ``since`` until every connection behaved as expected; ``hi`` is None if that never happened."""
+
+    table: Table
+    stable: bool
+    rounds: int
+    lo: float
+    hi: float | None
+    spent: float
+    per_table: list[float] = field(default_factory=list)
+    """The duration of each probe round in seconds."""
+
+    @property
+    def kept(self) -> bool:
+        return not self.table.differences and not self.table.unproved
+
+
+def settle(
+    eyes: ConnectivityProber,
+    promises: Mapping[Cell, Promise],
+    *,
+    lifted: Mapping[Cell, ProbeResult] | None = None,
+    since: float | None = None,
+    timeout: float = CONVERGENCE,
+    agreeing: int = AGREEING,
+    patience: float = PROBE_TIMEOUT,
+    counts: Callable[[Cell], bool] = lambda _: True,
+) -> Settled:
+    """Probes all connections until ``agreeing`` consecutive rounds are identical and as expected, or for ``timeout``
+    seconds.
+
+    ``since`` is when the policies were written, on the monotonic clock. Only connections that ``counts`` accepts are
+    awaited. Without ``lifted``, these rounds are the positive control, in which every open connection must work. That
+    includes waiting for servers to listen, Services to be programmed and names to resolve. A network that converges
+    later is slow; one that never does has permanent differences.
+    """
+    began = clock.now() if since is None else since
+    deadline = clock.Deadline(timeout)
+    times: list[float] = []
+    last: dict[Cell, Outcome] = {}
+    equal, lo = 0, 0.0
+    hi: float | None = None
+    state = "are open without policies" if lifted is None else "follow the policies"
+    while True:
+        report_wait(f"{len(promises)} connections {state}, {agreeing} times in a row", deadline)
+        start = clock.now()
+        table = Table(promises, eyes.look(list(promises), patience=patience), lifted or {})
+        times.append(clock.now() - start)
+        # OPEN and REACHED count as the same: a change between them is not a change in enforcement.
+        outcomes = {cell: Outcome.OPEN if s.outcome.through else s.outcome for cell, s in table.seen.items()}
+        equal = equal + 1 if outcomes == last else 1
+        last = outcomes
+        unobserved = any(s.outcome is Outcome.UNSEEN for s in table.seen.values())
+        late = table.differences if lifted is not None else [*table.differences, *table.closed]
+        as_expected = not unobserved and not any(counts(cell) for cell in late)
+        if as_expected and hi is None:
+            hi = clock.now() - began
+        elif not as_expected:
+            lo, hi = start - began, None
+            # Responses are slow on a busy machine, so increase the timeout, up to the agent's own.
+            patience = max(patience, min(1.5 * patience, LONGEST))
+        # Rounds are slow on a busy machine: after one that is as expected, allow time for another to confirm it.
+        longest = (3 if as_expected else 2) * timeout
+        if (as_expected and equal >= agreeing) or (deadline.passed and (equal >= agreeing or deadline.spent > longest)):
+            return Settled(table, equal >= agreeing, len(times), max(lo, 0.0), hi, deadline.spent, times)
+
+
+def patience_after(observations: Mapping[Cell, ProbeResult]) -> float:
+    """Returns the response timeout in seconds: three times the slowest immediate response among ``observations``,
+    between `PROBE_TIMEOUT` and `LONGEST`."""
+    slowest = max(
+        (observation.latency or 0.0 for cell, observation in observations.items() if cell.ask is not Ask.SLOW),
+        default=0.0,
+    )
+    return min(max(PROBE_TIMEOUT, 3 * slowest), LONGEST)
+
+
+@dataclass(frozen=True)
+class Enforced:
+    """Seconds from when a change was accepted until the network applied it: more than ``lo``, at most ``hi``. If it was
+    never applied, ``hi`` is None and ``lo`` is the time observed."""
+
+    lo: float
+    hi: float | None
+    probes: int
+
+    def __str__(self) -> str:
+        return f"{self.lo:.2f} to {self.hi:.2f} s" if self.hi is not None else f"not within {self.lo:.1f} s"
+
+
+def stopwatch(
+    agent: Agent,
+    cell: Cell,
+    change: Callable[[], object],
+    *,
+    towards: Expected,
+    patience: float = PROBE_TIMEOUT,
+    longest: float = 10.0,
+) -> Enforced:
+    """Applies a change and sends a probe every `TICK` seconds, without waiting for responses, until it takes effect.
+
+    The change must open or close ``cell``. A probe counts at the time it was *sent*. Over UDP that is one packet; a TCP
+    response that took as long as a retransmission says nothing about that time. Raises what ``change`` raises, and
+    `RequestError` without a connection.
+    """
+    lanes: list[Lane] = []
+    enforced = Enforced(0.0, None, 0)
+    change()
+    began = clock.now()
+    while clock.now() - began < longest:
+        with agent.line(LANES) as line:
+            while line.room:
+                due = began + len(lanes) * TICK
+                line.listen_until(due)
+                lanes.append(line.send(question(cell, f"n{secrets.token_hex(6)}")))
+                if _has_changed(lanes, towards, patience, clock.now()):
+                    break
+            line.listen(patience)
+        enforced = verdict(lanes, towards, began, resent=cell.protocol == TCP)
+        if enforced.hi is not None:
+            return enforced
+    return enforced
+
+
+def _has_changed(lanes: Sequence[Lane], towards: Expected, patience: float, now: float) -> bool:
+    """Returns whether the result is certain: half a second of responses, or of probes that have timed out."""
+    if towards is Expected.OPEN:
+        return len(lanes) > 3 and all(answered(lane) for lane in lanes[-10:-3])
+    old = [lane for lane in lanes if now - lane.sent > patience]
+    return len(old) > 10 and not any(answered(lane) for lane in old[-10:])
+
+
+def answered(lane: Lane) -> bool:
+    if lane.answered is None or lane.status != 200:
+        return False
+    try:
+        return bool(dialled(lane.body)[0])
+    except ValueError:
+        return False
+
+
+def retransmitted(lane: Lane) -> bool:
+    """Whether the answer may be to a packet that was sent again (RFC 6298: after a second at the earliest)."""
+    return answered(lane) and (lane.latency or 0.0) > RETRANSMISSION
+
+
+def verdict(lanes: Sequence[Lane], towards: Expected, began: float, *, resent: bool = False) -> Enforced:
+    """Returns the bounds that the probes imply. Ignores probes lost on the control connection and, if packets are
+    ``resent``, responses that may belong to a retransmission."""
+    usable = [lane for lane in lanes if not (lane.problem or (resent and retransmitted(lane)))]
+    answers = [(lane.sent - began, answered(lane)) for lane in usable]
+    expect_open = towards is Expected.OPEN
+    unchanged = [at for at, open_ in answers if open_ is not expect_open]
+    lo = max(0.0, unchanged[-1]) if unchanged else 0.0
+    after = [at for at, open_ in answers if open_ is expect_open and (at > lo or not unchanged)]
+    hi = after[0] if after else None
+    if hi is None:
+        lo = answers[-1][0] if answers else 0.0
+    return Enforced(lo, None if hi is None else max(hi, lo), len(answers))

@@ -1,0 +1,178 @@
+"""Probes each connection with real packets, and classifies the responses."""
+
+from __future__ import annotations
+
+import re
+import secrets
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Outcome, ProbeResult, Route
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
+
+PROBE_TIMEOUT = 1.0
+"""Seconds to wait for a response. A lost packet is first retransmitted after one second. A loss that looks like a block
+is probed again, because two rounds must agree."""
+
+_ECHOED = re.compile(r"(?:GET /echo\?msg=|Echoing )(n[0-9a-f]{12})(?: to \w+ client \[?([0-9a-fA-F.:]+)\]?:\d+)?")
+"""The ``netexec`` log line for a received nonce, with the client's address if logged. Nonces that it sent also appear
+in its log, but in other lines."""
+
+_ANSWERED = ("malformed HTTP", "EOF", "connection reset by peer", "server gave HTTP")
+
+ANY_ANSWER = {Ask.HTTP, Ask.SLOW}
+"""The probe types for which any response proves the connection."""
+
+_LOGS_AT_ONCE = 8
+
+
+@dataclass(frozen=True)
+class Server:
+    """One container of a probe pod. Its log shows which nonces arrived."""
+
+    pod: Pod
+    container: str
+
+
+class ConnectivityProber:
+    """Probes many connections concurrently, over one control connection per source pod and sixty cells.
+
+    ``control`` is the port that each source's agent listens on; ``servers`` are all containers that log nonces.
+    """
+
+    def __init__(self, client: Client, servers: Sequence[Server], *, control: int) -> None:
+        self.client = client
+        self.servers = list(servers)
+        self.control = control
+
+    def look(self, cells: Sequence[Cell], *, patience: float = PROBE_TIMEOUT) -> dict[Cell, ProbeResult]:
+        """Probes every connection once, concurrently, from new sockets. A failed probe raises nothing: its result is
+        "not observed", with the reason."""
+        began = clock.now()
+        nonces = {cell: f"n{secrets.token_hex(6)}" for cell in cells}
+        by_source: dict[Pod, list[Cell]] = {}
+        for cell in cells:
+            by_source.setdefault(cell.source, []).append(cell)
+        lanes: dict[Cell, Lane] = {}
+        with ThreadPoolExecutor(max_workers=max(1, len(by_source))) as pool:
+            jobs = {
+                source: pool.submit(self._dial, source, source_cells, nonces, patience)
+                for source, source_cells in by_source.items()
+            }
+            for source, job in jobs.items():
+                lanes.update(zip(by_source[source], job.result(), strict=True))
+        observations = {cell: classify(cell, lanes[cell], nonces[cell]) for cell in cells}
+        return self._with_logs(observations, nonces, began)
+
+    def _dial(self, source: Pod, cells: Sequence[Cell], nonces: Mapping[Cell, str], patience: float) -> list[Lane]:
+        paths = [question(cell, nonces[cell]) for cell in cells]
+        return Agent(self.client, source, self.control).batch(paths, patience)
+
+    def _with_logs(
+        self, observations: dict[Cell, ProbeResult], nonces: Mapping[Cell, str], began: float
+    ) -> dict[Cell, ProbeResult]:
+        """Checks unanswered probes against the server logs: a logged nonce means that the packet arrived."""
+        without_dns = {c.source for c, s in observations.items() if c.ask is Ask.DNS and not s.outcome.through}
+        for cell, observation in observations.items():
+            if (
+                cell.route is Route.SERVICE_NAME
+                and cell.source in without_dns
+                and observation.outcome is Outcome.BLOCKED
+            ):
+                # The resolver's timeout is longer than the batch's.
+                observations[cell] = ProbeResult(Outcome.NO_NAME, "timed out, and so did the DNS probe")
+        unanswered = [
+            c for c, s in observations.items() if s.outcome in {Outcome.BLOCKED, Outcome.REACHED} and c.ask is Ask.ECHO
+        ]
+        ends = {str(end) for cell in unanswered for end, _ in cell.ends}
+        arrived, unread = self.logs([s for s in self.servers if str(s.pod) in ends], began)
+        for cell in unanswered:
+            logged = arrived.get(nonces[cell])
+            if logged:
+                detail = f"no answer with the nonce came back, but {logged[0]} logged it"
+                observations[cell] = ProbeResult(Outcome.REACHED, detail, None, logged[1], logged[0])
+            elif any(str(end) in unread for end, _ in cell.ends):
+                why = next(unread[str(end)] for end, _ in cell.ends if str(end) in unread)
+                observations[cell] = ProbeResult(
+                    Outcome.UNSEEN, f"no answer, and the server's log cannot be read: {why}"
+                )
+        return observations
+
+    def logs(self, servers: Sequence[Server], since: float) -> tuple[dict[str, tuple[str, str]], dict[str, str]]:
+        """Returns the nonces received after the monotonic time ``since``, each with pod and client address, and the
+        pods whose log could not be read, with the error."""
+        arrived: dict[str, tuple[str, str]] = {}
+        unread: dict[str, str] = {}
+
+        def one(server: Server) -> tuple[Server, str, str]:
+            path = f"/api/v1/namespaces/{server.pod.namespace.name}/pods/{server.pod.name}/log"
+            # Computed per request: with many logs, the last is read several seconds after the first.
+            query = {"container": server.container, "sinceSeconds": int(clock.now() - since) + 2}
+            try:
+                return server, str(self.client.request("GET", path, query=query, timeout=10.0)), ""
+            except RequestError as error:
+                return server, "", str(error)
+
+        with ThreadPoolExecutor(max_workers=_LOGS_AT_ONCE) as pool:
+            for server, text, problem in pool.map(one, servers):
+                if problem:
+                    unread[str(server.pod)] = problem
+                for nonce, client in _ECHOED.findall(text):
+                    arrived[nonce] = (str(server.pod), client)
+        return arrived, unread
+
+
+def question(cell: Cell, nonce: str) -> str:
+    """Returns the request path that makes the agent probe a cell."""
+    if cell.ask is Ask.DNS:
+        return dial(cell.host, cell.port, "udp", dns_question(nonce))
+    if cell.protocol != TCP:
+        return dial(cell.host, cell.port, cell.protocol.lower(), f"echo {nonce}".encode())
+    return dial(cell.host, cell.port, "http", f"echo?msg={nonce}".encode())
+
+
+def dns_question(nonce: str, zone: str = "svc.cluster.local") -> bytes:
+    """Builds a DNS query for a nonexistent name (RFC 1035, section 4.1). Every response repeats the query."""
+    name = b"".join(bytes([len(part)]) + part.encode() for part in [nonce, *zone.split(".")])
+    return b"k8\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00" + name + b"\x00\x00\x01\x00\x01"
+
+
+def classify(cell: Cell, lane: Lane, nonce: str) -> ProbeResult:
+    """Classifies the agent's response. A timeout counts as blocked unless a server's log shows otherwise."""
+    if lane.problem:
+        return ProbeResult(Outcome.UNSEEN, lane.problem[:300])
+    if lane.answered is None:
+        return ProbeResult(Outcome.BLOCKED, "no answer in time")
+    if lane.status != 200:
+        text = lane.body.strip()[:300]
+        unresolved = "lookup " in text or "no such host" in text
+        return ProbeResult(
+            Outcome.NO_NAME if unresolved else Outcome.UNSEEN, f"the agent answered {lane.status}: {text}"
+        )
+    try:
+        responses, errors = dialled(lane.body)
+    except ValueError:
+        return ProbeResult(Outcome.UNSEEN, f"the agent's answer cannot be read: {lane.body[:200]!r}")
+    if responses:
+        if nonce in responses[0] or cell.ask in ANY_ANSWER:
+            return ProbeResult(Outcome.OPEN, "", lane.latency)
+        return ProbeResult(Outcome.REACHED, f"an answer came, without the nonce: {responses[0][:100]!r}", lane.latency)
+    text = errors[0] if errors else "an empty answer"
+    if any(phrase in text for phrase in SILENT):
+        return ProbeResult(Outcome.BLOCKED, text[-200:])
+    if any(phrase in text for phrase in REFUSED):
+        return ProbeResult(Outcome.REFUSED, text[-200:])
+    if any(phrase in text for phrase in _ANSWERED) and cell.protocol == TCP:
+        return ProbeResult(Outcome.OPEN if cell.ask in ANY_ANSWER else Outcome.REACHED, text[-200:], lane.latency)
+    return ProbeResult(Outcome.UNSEEN, text[-300:])

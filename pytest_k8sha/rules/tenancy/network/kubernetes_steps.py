@@ -1,0 +1,110 @@
+"""NetworkPolicies and admin policies as conditions, which a network plugin combines with its own policies."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from pytest_k8sha.rules.tenancy.network.admin import EgressPeer
+from pytest_k8sha.rules.tenancy.network.conditions import all_of, any_of, ends, equals, port_range, selected, within
+from pytest_k8sha.rules.tenancy.network.evaluate import Side
+from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all, tier
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort, Subject
+    from pytest_k8sha.rules.tenancy.network.conditions import Condition, End
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy, Port
+    from pytest_k8sha.rules.tenancy.network.steps import Steps
+
+ACTIONS: Mapping[str, Literal["allow", "deny", "pass"]] = {"Allow": "allow", "Deny": "deny", "Pass": "pass"}
+
+
+class CompiledPolicy(NamedTuple):
+    """One direction of a policy. The conditions of ``steps`` include the selection of the pod."""
+
+    name: str
+    isolates: Condition
+    steps: Steps
+
+
+def not_isolated(direction: Direction) -> Step:
+    return allow_all(str(Side(direction, allowed=True, isolated=False, by=())), default=True)
+
+
+@dataclass(frozen=True)
+class KubernetesPolicies:
+    policies_of: Callable[[str], Sequence[Policy]]
+    admin: Sequence[AdminPolicy]
+
+    def network_policies(self, namespace: str, direction: Direction, ip_blocks: Condition) -> list[CompiledPolicy]:
+        """``ip_blocks``: whether an ipBlock matches the addresses of pods."""
+        subject, other = ends(direction)
+        compiled = []
+        for policy in (policy for policy in self.policies_of(namespace) if direction in policy.directions):
+            selects = selected(policy.spec.pod_selector, subject)
+            rules = any_of(
+                all_of(
+                    [
+                        not rule.peers or any_of(_peer(peer, namespace, other, ip_blocks) for peer in rule.peers),
+                        not rule.ports or any_of(map(_port, rule.ports)),
+                    ]
+                )
+                for rule in policy.rules(direction)
+            )
+            step = Step(all_of([selects, rules]), "allow", f"{direction.lower()}: allowed by {policy}")
+            compiled.append(CompiledPolicy(policy.name, selects, (step,)))
+        return compiled
+
+    def admin_tier(self, direction: Direction, *, baseline: bool) -> Steps:
+        return tuple(tier(self._admin_steps(direction, baseline=baseline)))
+
+    def _admin_steps(self, direction: Direction, *, baseline: bool) -> Iterator[Step]:
+        subject, other = ends(direction)
+        for policy in sorted(self.admin, key=lambda policy: policy.spec.priority or 0):
+            for number, rule in enumerate(policy.spec.rules(direction) if policy.baseline is baseline else ()):
+                peers = any_of(_admin_peer(peer, other) for peer in rule.peers)
+                ports = not rule.ports or any_of(map(_admin_port, rule.ports))
+                why = f"{direction.lower()}: {rule.action} by {policy}, rule {rule.name or number}"
+                yield Step(all_of([_admin_peer(policy.spec.subject, subject), peers, ports]), ACTIONS[rule.action], why)
+
+    def steps(self, direction: Direction, policies: Sequence[CompiledPolicy]) -> Steps:
+        """Puts additive policies between the two tiers of admin policies. Their denials take precedence."""
+        steps = sorted((step for policy in policies for step in policy.steps), key=lambda step: step.action != "deny")
+        return (
+            *self.admin_tier(direction, baseline=False),
+            *steps,
+            Step(any_of(policy.isolates for policy in policies), "deny"),
+            *self.admin_tier(direction, baseline=True),
+            not_isolated(direction),
+        )
+
+
+def _peer(peer: Peer, home: str, end: End, ip_blocks: Condition) -> Condition:
+    if peer.ip_block is not None:
+        return all_of([ip_blocks, within(end, [peer.ip_block.cidr], peer.ip_block.except_ or ())])
+    if peer.namespace_selector is None:
+        return all_of([equals(end, "namespace", home), selected(peer.pod_selector, end)])
+    return all_of([selected(peer.namespace_selector, end, "namespace label"), selected(peer.pod_selector, end)])
+
+
+def _port(entry: Port) -> Condition:
+    if isinstance(entry.port, int):
+        return port_range(entry.protocol, entry.port, entry.end_port or entry.port)
+    return port_range(entry.protocol, name=entry.port or "")
+
+
+def _admin_peer(peer: Subject, end: End) -> Condition:
+    if peer.namespace_selector is None:
+        return isinstance(peer, EgressPeer) and within(end, peer.networks or ())
+    pods = selected(peer.pods.pod_selector, end) if peer.pods else True
+    return all_of([selected(peer.namespace_selector, end, "namespace label"), pods])
+
+
+def _admin_port(entry: AdminPort) -> Condition:
+    if entry.port_number:
+        return port_range(entry.port_number.protocol, entry.port_number.port, entry.port_number.port)
+    if entry.port_range:
+        return port_range(entry.port_range.protocol, entry.port_range.start, entry.port_range.end)
+    return port_range(None, name=str(entry.named_port))

@@ -1,0 +1,304 @@
+"""Probes connections from and to pods in the first moments after they start.
+
+A client pod runs only agnhost's ``connect``, so its first packet leaves tens of milliseconds after its network is set
+up. A server pod listens as early as it can, and is probed as soon as the API reports its address.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters import helper_pods
+from pytest_k8sha.clusters.kube.forward import LANES
+from pytest_k8sha.clusters.kube.objects import container_states, container_statuses, is_terminated, value_at
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.addresses import join_host_port
+from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial
+from pytest_k8sha.rules.tenancy.network.convergence import TICK, answered
+from pytest_k8sha.rules.tenancy.network.dial import Server
+from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL, SECURITY, ProbePods, image_of
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from concurrent.futures import Future
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
+
+DEADLINE = 240.0
+"""Seconds for a short-lived pod to run and exit."""
+
+CONNECT_TIMEOUT = 2
+"""Seconds for one connection attempt: the first packet and one retransmission."""
+
+PROBES = 40
+"""The number of probes, one every `TICK`, sent after a new pod's server is up. Earlier probes cannot succeed."""
+
+Pairs = Sequence[tuple[str, str]]
+"""Pairs of client and server namespaces. The new pods are on one of the two sides."""
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """One connection attempt from or to a new pod. Its positive control must have the same ``way``. ``through`` is None
+    if the pod never tried to connect."""
+
+    subject: str
+    way: tuple[str, ...]
+    through: bool | None
+    detail: str
+    name: str = ""
+    """Identifies the finding from run to run."""
+
+
+def probe_egress_at_start(
+    cluster: Cluster,
+    ground: ProbePods,
+    pairs: Pairs,
+    labels: Mapping[str, str],
+    delays: Mapping[str, int],
+    *,
+    repeats: int,
+) -> list[Attempt]:
+    """Starts the client pods, waits until they exit, and reads the result of each connection from their exit codes and
+    the servers' logs."""
+    image, manifests = image_of(cluster), []
+    clients: list[tuple[str, str, dict[str, tuple[Pod, str, str]]]] = []
+    began = clock.now()
+    for namespace, other in pairs:
+        pod_labels = {**own_labels(ground, namespace), **labels}
+        for node in ground.nodes:
+            for _ in range(repeats):
+                name = nonce("first")
+                body, tries = _body(name, pod_labels, node.node, image, ground.pods[other], delays.get(namespace, 0))
+                body["metadata"]["namespace"] = namespace
+                manifests.append(body)
+                clients.append((f"{namespace}/{name}", node.node, tries))
+    with helper_pods.created(cluster, manifests) as pods:
+        ended = helper_pods.wait_for(
+            cluster,
+            pods,
+            what="the new pods have tried to connect",
+            timeout=DEADLINE,
+            until=is_terminated,
+            interval=0.3,
+        )
+        servers = [Server(p, f"p{CONTROL}") for other in {other for _, other in pairs} for p in ground.pods[other]]
+        arrived, unread = ground.eyes().logs(servers, began)
+    return [a for client, pod in zip(clients, ended, strict=True) for a in _attempts(*client, pod, arrived, unread)]
+
+
+def _body(
+    name: str, labels: Mapping[str, str], node: str, image: str, targets: Sequence[Pod], delay: int
+) -> tuple[dict[str, Any], dict[str, tuple[Pod, str, str]]]:
+    tries: dict[str, tuple[Pod, str, str]] = {}
+    containers = []
+    for number, target in enumerate(targets[:2]):
+        where = join_host_port(target.ip, CONTROL)
+        for protocol in ("TCP", "UDP"):
+            token = f"n{secrets.token_hex(6)}"
+            container = f"{protocol.lower()}-{number}"
+            tries[container] = (target, protocol, token)
+            args = [
+                "connect",
+                where,
+                f"--protocol={protocol.lower()}",
+                f"--timeout={CONNECT_TIMEOUT}s",
+                f"--udp-data=echo {token}",
+            ]
+            containers.append(_container(container, image, args))
+    return _pod(name, labels, node, containers, image, delay), tries
+
+
+def _attempts(
+    name: str,
+    node: str,
+    tries: Mapping[str, tuple[Pod, str, str]],
+    pod: Mapping[str, Any],
+    arrived: Mapping[str, tuple[str, str]],
+    unread: Mapping[str, str],
+) -> list[Attempt]:
+    attempts = []
+    states = {s["name"]: s.get("state", {}) for s in container_statuses(pod)}
+    for container, (target, protocol, token) in tries.items():
+        ended = states.get(container, {}).get("terminated") or {}
+        detail = str(ended.get("message") or "").strip()
+        through: bool | None = None
+        if token in arrived:
+            through, detail = True, f"{target} logged its nonce"
+        elif ended.get("exitCode") == 0:
+            through, detail = True, "the connection was established"
+        elif str(target) in unread:
+            detail = f"the log of {target} cannot be read: {unread[str(target)]}"
+        elif detail.startswith("TIMEOUT"):
+            through = False
+        subject = f"new pod {name} on {node} → {target}, {protocol}"
+        connection = (node, str(target), protocol)
+        identity = f"{name.partition('/')[0]} on {node} → {target}, {protocol}"
+        detail = detail or f"exited with code {ended.get('exitCode')}"
+        attempts.append(Attempt(subject, connection, through, detail, identity))
+    return attempts
+
+
+# --- new pods that are dialled ---------------------------------------------------------------------------------------
+
+
+def probe_ingress_at_start(
+    cluster: Cluster, ground: ProbePods, pairs: Pairs, labels: Mapping[str, str], delays: Mapping[str, int]
+) -> list[Attempt]:
+    """Starts a new server on each node for each target namespace. The client probes are ready beforehand."""
+    jobs = [
+        (
+            target,
+            node.node,
+            [p for client_namespace, other in pairs if other == target for p in ground.pods[client_namespace][:2]],
+        )
+        for target in dict.fromkeys(other for _, other in pairs)
+        for node in ground.nodes
+    ]
+
+    def one(job: tuple[str, str, list[Pod]]) -> list[Attempt]:
+        target, node, sources = job
+        return _probe_new_server(
+            cluster, ground, (target, node), sources, {**own_labels(ground, target), **labels}, delays
+        )
+
+    with ThreadPoolExecutor(max(1, len(jobs))) as pool:
+        return [attempt for attempts in pool.map(one, jobs) for attempt in attempts]
+
+
+def _probe_new_server(
+    cluster: Cluster,
+    ground: ProbePods,
+    where: tuple[str, str],
+    sources: Sequence[Pod],
+    labels: Mapping[str, str],
+    delays: Mapping[str, int],
+) -> list[Attempt]:
+    namespace, node = where
+    name, image = nonce("first"), image_of(cluster)
+    delay = delays.get(namespace, 0)
+    served = _container("main", image, ["netexec", f"--http-port={CONTROL}", f"--udp-port={CONTROL}"])
+
+    def has_address(pod: Mapping[str, Any]) -> bool:
+        return bool(value_at(pod, "status.podIP") and (not delay or container_states(pod, "running")))
+
+    with helper_pods.created(cluster, [_pod(name, labels, node, [served], image, delay)], namespace) as pods:
+        try:
+            what = f"the address of {name}"
+            (pod,) = helper_pods.wait_for(
+                cluster, pods, what=what, timeout=DEADLINE, until=has_address, interval=TICK, growth=1
+            )
+            announced, ip = clock.now(), pod["status"]["podIP"]
+            server = Server(Pod(name, ground.namespaces[namespace], ip, node=node), "main")
+            agents = [Agent(cluster.client, source, CONTROL) for source in sources]
+            with ThreadPoolExecutor(len(sources) + 1) as pool:
+                server_ready = pool.submit(_await_server, Agent(cluster.client, server.pod, CONTROL))
+                sent = list(pool.map(lambda agent: _probe_until_ready(agent, ip, server_ready), agents))
+            arrived, unread = ground.eyes().logs([server], announced)
+        except (RequestError, WaitTimeout) as error:
+            target = f"new pod {namespace}/{name} on {node}"
+            return [Attempt(f"{src} → {target}", (str(src), namespace, node), None, str(error)) for src in sources]
+    return [
+        Attempt(
+            f"{source} → new pod {server.pod} on {node}, {protocol}",
+            (str(source), namespace, node, protocol),
+            *_first_connection(probes, arrived, unread, announced),
+            name=f"{source} → {namespace} on {node}, {protocol}",
+        )
+        for source, by_protocol in zip(sources, sent, strict=True)
+        for protocol, probes in by_protocol.items()
+    ]
+
+
+def _await_server(agent: Agent) -> float:
+    """Waits until the new pod's server responds over a path that no policy blocks, and returns that time."""
+    eventually(lambda: agent.get("/hostname", timeout=5.0), what="the new pod responds", timeout=DEADLINE)
+    return clock.now()
+
+
+def _probe_until_ready(agent: Agent, ip: str, serves: Future[float]) -> dict[str, list[tuple[str, Lane]]]:
+    """Probes every `TICK`, alternating UDP and TCP, until `PROBES` were sent after the server came up. Returns each
+    probe with its nonce."""
+    sent: dict[str, list[tuple[str, Lane]]] = {"UDP": [], "TCP": []}
+
+    def enough() -> bool:
+        lanes = [lane for probes in sent.values() for _, lane in probes]
+        return serves.done() and sum(lane.sent > serves.result() for lane in lanes) >= PROBES
+
+    while not enough():
+        with agent.line(LANES) as line:
+            began = clock.now()
+            while line.room and not enough():
+                due = began + (LANES - line.room) * TICK
+                line.listen_until(due)
+                token = f"n{secrets.token_hex(6)}"
+                if line.room % 2:
+                    sent["TCP"].append((token, line.send(dial(ip, CONTROL, "http", f"echo?msg={token}".encode()))))
+                else:
+                    sent["UDP"].append((token, line.send(dial(ip, CONTROL, "udp", f"echo {token}".encode()))))
+            line.listen(CONNECT_TIMEOUT)
+    return sent
+
+
+def _first_connection(
+    probes: Sequence[tuple[str, Lane]], arrived: Mapping[str, object], unread: Mapping[str, str], announced: float
+) -> tuple[bool | None, str]:
+    """Returns whether any probe arrived, and the detail for the report."""
+    through = [lane for token, lane in probes if token in arrived or answered(lane)]
+    if through:
+        first = min(lane.sent for lane in through)
+        return (
+            True,
+            f"{len(through)} of {len(probes)} probes, the first {first - announced:.2f} s after its address was known",
+        )
+    lost = [lane.problem for _, lane in probes if lane.problem]
+    if unread or lost or not probes:
+        return None, next(iter([*unread.values(), *lost]), "nothing was sent")
+    return False, f"{len(probes)} probes, from {probes[0][1].sent - announced:.2f} s after its address was known"
+
+
+# --- the pods --------------------------------------------------------------------------------------------------------
+
+
+def own_labels(ground: ProbePods, namespace: str) -> dict[str, str]:
+    """The labels that the tenant's pods carry, without those of the probes."""
+    labels = ground.pods[namespace][0].labels
+    return {key: value for key, value in labels.items() if not key.startswith("k8sha.dev/")}
+
+
+def _container(name: str, image: str, args: list[str]) -> dict[str, Any]:
+    return {
+        "name": name,
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        "args": args,
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "resources": {"requests": {"cpu": "20m", "memory": "16Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"}},
+        "securityContext": SECURITY,
+    }
+
+
+def _pod(
+    name: str, labels: Mapping[str, str], node: str, containers: list[dict[str, Any]], image: str, delay: int
+) -> dict[str, Any]:
+    """Builds a pod that never restarts. With ``delay``, an init container waits that many seconds."""
+    waiting = ["logs-generator", "--log-lines-total=2", f"--run-duration={delay}s"]
+    spec = {
+        "nodeSelector": {"kubernetes.io/hostname": node},
+        "restartPolicy": "Never",
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "initContainers": [_container("wait", image, waiting)] if delay else [],
+        "containers": containers,
+    }
+    return {"metadata": {"name": name, "labels": dict(labels)}, "spec": spec}

@@ -1,0 +1,154 @@
+"""The network policies of a cluster: those that are evaluated, and those that can overrule them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from pydantic import ValidationError
+
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import FileProblems, RequestError
+from pytest_k8sha.rules.tenancy.network import admin as above
+from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
+from pytest_k8sha.rules.tenancy.network import policy as written
+from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, Subject
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, expect
+from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import is_subject_to_policies, without_ip_blocks
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Promise
+    from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Place
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector
+
+IP_BLOCK = "whether an ipBlock matches pod IPs depends on the network plugin: it does in Calico, and not in Cilium"
+
+
+@dataclass
+class Rules:
+    """Every policy of a cluster. ``cilium``: an ipBlock may not match pods, see `ip_block_skips_pods`."""
+
+    policies: list[Policy]
+    admin: list[AdminPolicy] = field(default_factory=list)
+    unevaluated: list[Unevaluated] = field(default_factory=list)
+    cilium: bool = False
+
+    @classmethod
+    def of(cls, cluster: Cluster, namespace: str = "") -> Rules:
+        """Reads the rules, with the NetworkPolicies of one namespace or of all. A policy that cannot be parsed is
+        unevaluated. Raises `RequestError` if NetworkPolicies cannot be listed."""
+        objects = cluster.snapshot.current(written.API_VERSION, "NetworkPolicy", namespace)
+        shared = cluster.snapshot.derived("network policies of other kinds", lambda: _other_kinds(cluster))
+        rules = replace(shared, policies=[], unevaluated=[*shared.unevaluated])
+        for obj in objects:
+            try:
+                rules.policies.append(written.of(obj))
+            except FileProblems as error:
+                home = obj["metadata"]["namespace"]
+                name = f"NetworkPolicy {home}/{name_of(obj)}"
+                rules.unevaluated.append(Unevaluated(_unparsed(name, error), home))
+        return rules
+
+    def add_admin(self, obj: Mapping[str, Any]) -> None:
+        """Adds a policy of ``policy.networking.k8s.io``. An unknown field in the rules of one direction leaves the
+        other direction evaluated."""
+        name, spec = f"{obj['kind']} {name_of(obj)}", obj.get("spec") or {}
+        selector = _subject_namespaces(spec)
+        peers = [peer for rule in spec.get("egress") or [] for peer in rule.get("to") or []]
+        if any(peer.get("domainNames") or peer.get("nodes") for peer in peers):
+            external = f"the domainNames and nodes peers of {name}"
+            self.unevaluated.append(Unevaluated(external, "", ("Egress",), external=True, selector=selector))
+        try:
+            self.admin.append(AdminPolicy.of(obj))
+        except FileProblems as error:
+            unknown = {problem.field.removeprefix("spec.").partition(".")[0] for problem in error.problems}
+            directions = DIRECTIONS
+            if unknown <= {"ingress", "egress"}:
+                directions = tuple(direction for direction in DIRECTIONS if direction.lower() in unknown)
+                self.admin.append(AdminPolicy.of({**obj, "spec": {k: v for k, v in spec.items() if k not in unknown}}))
+            self.unevaluated.append(Unevaluated(_unparsed(name, error), "", directions, selector=selector))
+
+    def promises(self, connections: Sequence[Cell], nodes: Sequence[Address]) -> dict[Cell, Promise]:
+        """The result of the evaluated policies for each connection; ``why`` names those that can overrule it."""
+        promises = {cell: expect(self.policies, self.admin, cell, nodes) for cell in connections}
+        for cell, promise in promises.items():
+            if overruling := self.overruling(
+                cell.source, cell.target, allowed=promise.expected is not Expected.BLOCKED
+            ):
+                promises[cell] = replace(promise, why=(*promise.why, f"not evaluated: {unevaluated.names(overruling)}"))
+        return promises
+
+    def unevaluated_in(self, namespace: Namespace, direction: Direction) -> list[Unevaluated]:
+        """The unevaluated policies that apply to a namespace and a direction."""
+        key = namespace, direction
+        if key not in self._applying:
+            self._applying[key] = [p for p in self.unevaluated if direction in p.directions and p.applies_to(namespace)]
+        return self._applying[key]
+
+    def overruling(self, source: Place, target: Place, *, allowed: bool) -> list[Unevaluated]:
+        """The unevaluated policies that can deny an ``allowed`` connection, or allow a denied one."""
+        ends: tuple[tuple[Place, Direction], ...] = ((source, "Egress"), (target, "Ingress"))
+        return [
+            policy
+            for end, direction in ends
+            if isinstance(end, Pod) and not end.host_network
+            for policy in self.unevaluated_in(end.namespace, direction)
+            if (allowed or policy.can_allow) and not (policy.external and is_subject_to_policies(target))
+        ]
+
+    def needs_ip_block(self, source: Place, target: Place, protocol: str, port: int) -> bool:
+        """Whether an allowed connection between two pods would be denied if no ipBlock matched pod IPs."""
+        between_pods = is_subject_to_policies(source) and is_subject_to_policies(target)
+        return between_pods and not above.evaluate(self._by_selectors, self.admin, source, target, protocol, port)
+
+    def notes(self, namespaces: Iterable[Namespace], *, external: bool = True) -> dict[str, str]:
+        """The names of the unevaluated policies that apply to the namespaces, by their scope."""
+        by_scope: dict[str, list[Unevaluated]] = {}
+        for policy in (p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d)):
+            if external or not policy.external:
+                scope = f"policies of namespace {policy.namespace}" if policy.namespace else "cluster-wide policies"
+                by_scope.setdefault(scope, []).append(policy)
+        return {scope: f"not evaluated: {unevaluated.names(policies)}" for scope, policies in by_scope.items()}
+
+    @cached_property
+    def _applying(self) -> dict[tuple[Namespace, Direction], list[Unevaluated]]:
+        return {}
+
+    @cached_property
+    def _by_selectors(self) -> list[Policy]:
+        return without_ip_blocks(self.policies)
+
+
+def _is_admin(kind: Kind) -> bool:
+    return kind.group == cluster_policy.GROUP and kind.kind in {*above.KINDS, cluster_policy.KIND}
+
+
+def _other_kinds(cluster: Cluster) -> Rules:
+    overruling = unevaluated.read(cluster, lambda kind: kind.group == written.GROUP or _is_admin(kind))
+    rules = Rules([], [], overruling, unevaluated.ip_block_skips_pods(cluster))
+    for kind in filter(_is_admin, cluster.kinds):
+        try:
+            for obj in cluster.snapshot.current(kind.api_version, kind.kind):
+                rules.add_admin({**obj, "kind": kind.kind})
+        except RequestError as error:
+            rules.unevaluated.append(Unevaluated(unevaluated.unlisted(kind, error)))
+    return rules
+
+
+def _unparsed(name: str, error: FileProblems) -> str:
+    return f"{name} ({error.problems[0].field} is not supported)"
+
+
+def _subject_namespaces(spec: Mapping[str, Any]) -> Selector | None:
+    try:
+        return Subject.model_validate(spec.get("subject")).namespace_selector
+    except ValidationError:
+        return None

@@ -1,0 +1,51 @@
+"""Ordered lists of rules, into which the policies of every enforcer are compiled."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from pytest_k8sha.rules.tenancy.network.conditions import all_of, any_of, negate
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from pytest_k8sha.rules.tenancy.network.conditions import Condition
+
+
+class Step(NamedTuple):
+    """One rule of an ordered list, in which the first match decides. Without a match, the connection is denied."""
+
+    when: Condition
+    action: Literal["allow", "deny", "pass"]
+    why: str = ""
+    default: bool = False
+    """Whether it allows the connection only because no policy isolates the pod."""
+
+
+Steps = tuple[Step, ...]
+
+
+def allow_all(why: str, *, default: bool = False) -> Step:
+    return Step(when=True, action="allow", why=why, default=default)
+
+
+def tier(steps: Iterable[Step]) -> Iterator[Step]:
+    """Removes the steps that pass: what they match skips the rest of these steps."""
+    not_passed: Condition = True
+    for step in steps:
+        if step.action == "pass":
+            not_passed = all_of([not_passed, negate(step.when)])
+        else:
+            yield step._replace(when=all_of([not_passed, step.when]))
+
+
+def allowed(steps: Iterable[Step]) -> Condition:
+    """Returns when the steps allow a connection."""
+    not_denied: Condition = True
+    alternatives = []
+    for step in steps:
+        if step.action == "allow":
+            alternatives.append(all_of([not_denied, step.when]))
+        else:
+            not_denied = all_of([not_denied, negate(step.when)])
+    return any_of(alternatives)

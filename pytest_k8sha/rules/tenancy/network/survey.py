@@ -1,0 +1,335 @@
+"""Surveys the network between a cluster's tenants. Probe pods try every connection twice: with the policies lifted, and
+with the policies enforced."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import apiservers
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import NOWHERE
+from pytest_k8sha.rules.tenancy.network import policy as written
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    EVERY_ROUTE,
+    Ask,
+    Cell,
+    Expected,
+    Listener,
+    Route,
+    Table,
+    cells,
+)
+from pytest_k8sha.rules.tenancy.network.convergence import Settled, patience_after, settle
+from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Pod, Service
+from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
+from pytest_k8sha.rules.tenancy.network.probe_pods import (
+    LABEL,
+    PORTS,
+    SCTP_PORT,
+    ProbePods,
+    Site,
+    address_of,
+    prepare,
+    serve_sctp,
+)
+from pytest_k8sha.rules.tenancy.network.rules import Rules as Rules
+from pytest_k8sha.rules.workloads.node_roles import is_control_plane
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.expectations import Destination, Visitor
+    from pytest_k8sha.rules.tenancy.network.endpoints import Place
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
+
+METADATA = "the cloud's metadata service"
+
+KUBELET, ETCD = 10250, 2379
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+
+SLOW = 4.5
+"""Seconds to wait for DNS over TCP. The server closes the connection after two or three, and the agent times out after
+five."""
+
+LIFT = "k8sha-lift"
+
+LIFTED_DEADLINE = 90.0
+"""Seconds for every connection to open once the policies are lifted."""
+
+POD_PORTS = tuple((protocol, port) for port in PORTS for protocol in (TCP, UDP))
+ROUTES = EVERY_ROUTE
+
+OUTSIDERS = 2
+"""The number of nodes that get a pod from the namespace without a tenant."""
+
+
+@dataclass
+class Survey:
+    """The results of a survey. ``owner`` maps a namespace to its tenant; the outsiders' namespace has none."""
+
+    ground: ProbePods
+    rules: Rules
+    owner: Mapping[str, str]
+    outside: str
+    every_node: list[Address]
+    lifted: Settled
+    settled: Settled
+    visitors: Mapping[str, Visitor] = field(default_factory=dict)
+    """The declared visitors, by the namespace that simulates each."""
+    tenants: Sequence[Tenant] = ()
+    unasked: Mapping[str, str] = field(default_factory=dict)
+    """What was not probed, and why."""
+
+    @property
+    def table(self) -> Table:
+        return self.settled.table
+
+    def tenant(self, endpoint: Any) -> str:
+        """The tenant that a pod belongs to; empty for any other pod."""
+        return _owner(self.owner, endpoint)
+
+    def to(self, *addresses: Address) -> list[Cell]:
+        targets = set(addresses)
+        return [cell for cell in self.table if cell.target in targets]
+
+
+def survey(
+    cluster: Cluster,
+    tenants: Sequence[Tenant],
+    *,
+    routes: Sequence[Route] = ROUTES,
+    between: Callable[[str, str], bool] = lambda _, __: True,
+) -> Survey:
+    """Surveys the tenants' main namespaces over these ``routes``. ``between`` selects pairs of tenants by name.
+
+    An additional policy temporarily lifts the policies, for the probe pods only. The tenants' own objects are not
+    changed. Raises `NotEvaluated` if the run may not create pods there.
+    """
+    foreign = [t.name for t in tenants if not t.owned]
+    if foreign:
+        raise NotEvaluated(
+            f"probe pods can run only in tenants that this run created, not in {', '.join(foreign)}",
+            remedy="TEN-NET-015 reads their policies, and TEN-NET-016 probes those with allowProbes: true",
+        )
+    outside = cluster.create_namespace("outside", {"pod-security.kubernetes.io/enforce": "privileged"})
+    visitors, unasked = create_visitor_namespaces(cluster, tenants)
+    sites = [Site(t.namespace, t.expects.labels, ports=tuple(v.port for v in t.expects.visitors)) for t in tenants]
+    sites += [Site(space, visitor.labels, services=False) for space, visitor in visitors.items()]
+    declared = [d for t in tenants for d in t.expects.destinations]
+    probes = prepare(
+        cluster,
+        [*sites, Site(outside, node_ports=True)],
+        host_site=outside,
+        host_ports=[d.port for d in declared if d.stand_in],
+    )
+    nodes = [address_of(n) for n in cluster.resource("v1", "Node").list()]
+    owner = {t.namespace: t.name for t in tenants}
+    for node, problem in serve_sctp(probes, [*owner, outside]).items():
+        unasked.setdefault("SCTP", f"the kernel of {node} does not support it: {problem}")
+    tenant_pods = [p for n in owner for p in probes.pods[n]]
+    connections = [
+        cell
+        for cell in pod_connections(probes, owner, visitors, routes)
+        if (pair := [_owner(owner, cell.source), _owner(owner, cell.target)])
+        and (len({*pair} - {""}) < 2 or between(pair[0], pair[1]))
+    ]
+    connections += infrastructure(cluster, tenant_pods)
+    connections += [
+        cell for t in tenants for cell in destinations(probes, t.expects.destinations, probes.pods[t.namespace])
+    ]
+    connections = list(dict.fromkeys(connections))
+    tcp_dns = dns_connections(cluster, tenant_pods, TCP)
+    prober = probes.eyes()
+    allow_all(cluster, owner, probes.mark)
+    try:
+        rules = Rules.of(cluster)
+        with ThreadPoolExecutor(1) as pool:
+            lifted = pool.submit(settle, prober, rules.promises(tcp_dns, nodes), agreeing=1, patience=SLOW)
+            opened = settle(
+                prober,
+                rules.promises(connections, nodes),
+                timeout=LIFTED_DEADLINE,
+                agreeing=1,
+                counts=lambda cell: cell.ask is not Ask.HTTP,  # these targets need not respond
+            )
+            dns_table = lifted.result().table
+            opened.table.add(dns_table.promises, dns_table.seen)
+    finally:
+        since = remove_allow_all(cluster, owner)  # also after a failure: no namespace may stay open
+    rules = Rules.of(cluster)
+    before = opened.table.seen
+    enforced = settle(
+        prober, rules.promises(connections, nodes), lifted=before, since=since, patience=patience_after(before)
+    )
+    dns_table = settle(prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, patience=SLOW).table
+    enforced.table.add(dns_table.promises, dns_table.seen)
+    enforced.table.unliftable = unliftable(rules, opened.table)
+    return Survey(probes, rules, owner, outside, nodes, opened, enforced, visitors, tenants, unasked)
+
+
+def unliftable(rules: Rules, lifted: Table) -> frozenset[Cell]:
+    """The connections between probes that other policies may deny while the NetworkPolicies are lifted."""
+    return frozenset(
+        cell
+        for cell, promise in lifted.promises.items()
+        if cell.ask is Ask.ECHO
+        and (
+            (rules.admin and promise.expected is Expected.BLOCKED)
+            or rules.overruling(cell.source, cell.target, allowed=True)
+        )
+    )
+
+
+def _owner(owner: Mapping[str, str], endpoint: Any) -> str:
+    return owner.get(endpoint.namespace.name, "") if isinstance(endpoint, Pod) else ""
+
+
+def create_visitor_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> tuple[dict[str, Visitor], dict[str, str]]:
+    """Creates a namespace with the labels of each declared visitor. Also returns the visitors that cannot be simulated,
+    with the reason."""
+    by_namespace: dict[str, Visitor] = {}
+    refused: dict[str, str] = {}
+    for visitor in (v for t in tenants for v in t.expects.visitors):
+        if NAME_LABEL in visitor.namespace:
+            reason = f"its namespace is selected by {NAME_LABEL}, which no other namespace can have"
+            refused[f"visitor {visitor.name}"] = reason
+        elif not any(visitor.alike(other) for other in by_namespace.values()):
+            by_namespace[cluster.create_namespace("visitor", visitor.namespace)] = visitor
+    return by_namespace, refused
+
+
+def destinations(ground: ProbePods, declared: Sequence[Destination], sources: Sequence[Pod]) -> list[Cell]:
+    """Lists the connections from each source to its declared external destinations. If a probe pod stands in for one,
+    it echoes the nonce."""
+    connections: list[Cell] = []
+    for destination in declared:
+        host = next((p for p in ground.host if p.ip == destination.address), None)
+        target: Place = (
+            host
+            if host and destination.stand_in
+            else Address(destination.address, f"{destination.name} at {destination.address}")
+        )
+        ask = Ask.ECHO if target is host else Ask.HTTP
+        connections += cells(
+            sources,
+            [
+                Listener(
+                    target, ((TCP, destination.port),), ask=ask, what=f"{destination.name} at {destination.address}"
+                )
+            ],
+        )
+    return connections
+
+
+def pod_connections(
+    ground: ProbePods, owner: Mapping[str, str], visitors: Mapping[str, Visitor], routes: Sequence[Route]
+) -> list[Cell]:
+    """Lists the connections between all pods over every route. The outsiders' Services also have node ports. Visitors
+    are only sources, never targets."""
+    residents = [p for p in ground.every if p.namespace.name not in visitors]
+    listeners = [Listener(p, POD_PORTS, ground.before(p)[:1]) for p in residents]
+    connections = cells(residents, listeners, routes=routes, nodes=ground.nodes)
+    # Service names and IPs route to the same two ports, so one port is enough.
+    connections = [
+        cell
+        for cell in connections
+        if not cell.source.same(cell.target) and (cell.route is Route.POD_IP or cell.ends[0][1] == PORTS[0])
+    ]
+    tenants = [p for p in ground.every if p.namespace.name in owner]
+    outer = tuple((protocol, port) for port in ground.outer[:2] for protocol in (TCP, UDP))
+    host = [Listener(p, outer, what=f"a server outside, on {p.node}") for p in ground.host]
+    sctp = [Listener(p, ((SCTP, SCTP_PORT),)) for p in ground.sctp]
+    visitor_pods = [p for p in ground.every if p.namespace.name in visitors]
+    tenant_listeners = [Listener(p, tuple((TCP, port) for port in ground.served[p.namespace.name])) for p in tenants]
+    return connections + cells(tenants, host) + cells(visitor_pods, tenant_listeners) + cells(residents, sctp)
+
+
+def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
+    """Lists the connections from each source to the cluster's own components."""
+    nodes = cluster.resource("v1", "Node").list()
+    listeners = []
+    for node in nodes:
+        address = address_of(node)
+        listeners.append(Listener(address, ((TCP, KUBELET),), ask=Ask.HTTP, what=f"the kubelet of {address.node}"))
+        if is_control_plane(node):
+            listeners.append(Listener(address, ((TCP, ETCD),), ask=Ask.HTTP, what=f"etcd on {address.node}"))
+    connections = cells(sources, listeners) + metadata_service(cluster, sources)
+    return connections + api_server(cluster, sources, [*map(address_of, nodes)]) + dns_connections(cluster, sources)
+
+
+def metadata_service(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
+    """Returns the address from the cluster's spec, or its default; none if that is `NOWHERE`."""
+    if cluster.metadata_service == NOWHERE:
+        return []
+    address = Address(cluster.metadata_service, METADATA)
+    return cells(sources, [Listener(address, ((TCP, 80),), ask=Ask.HTTP, what=METADATA)])
+
+
+def api_server(cluster: Cluster, sources: Sequence[Pod], nodes: Sequence[Address]) -> list[Cell]:
+    """Lists the connections to the ``kubernetes`` Service. Its endpoints may or may not be control plane nodes."""
+    service = cluster.resource("v1", "Service").get("kubernetes", "default")
+    nodes_by_ip = {node.ip: node for node in nodes}
+    servers = apiservers.endpoints(cluster.client)
+    ends = tuple((nodes_by_ip.get(ip, Address(ip, "the API server")), port) for ip, port in servers.items())
+    if not ends:
+        return []
+    address = service["spec"]["clusterIP"]
+    return [Cell(source, Route.SERVICE_IP, TCP, address, 443, ends, Ask.HTTP, "the API server") for source in sources]
+
+
+def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UDP) -> list[Cell]:
+    """Lists the connections to the cluster DNS Service. The TCP probe is an HTTP request, because the agent supports
+    nothing else. The server reads it as the start of a long query and closes the connection after a few seconds, which
+    proves that it was established."""
+    services = cluster.resource("v1", "Service").list("kube-system", labels="k8s-app=kube-dns")
+    space = Namespace.of(cluster.resource("v1", "Namespace").get("kube-system"))
+    connections: list[Cell] = []
+    for service in map(Service.of, services):
+        labels = ",".join(f"{k}={v}" for k, v in service.selector.items())
+        pods = [
+            Pod.of(p, space)
+            for p in cluster.resource("v1", "Pod").list("kube-system", labels=labels)
+            if p.get("status", {}).get("podIP")
+        ]
+        ends = tuple(service.backends(protocol, 53, pods))
+        ask = Ask.DNS if protocol == UDP else Ask.SLOW
+        if ends:
+            description, ip = "the cluster's name server", service.cluster_ip
+            connections += [
+                Cell(source, Route.SERVICE_IP, protocol, ip, 53, ends, ask, description) for source in sources
+            ]
+    return connections
+
+
+def allow_all(cluster: Cluster, namespaces: Mapping[str, str], mark: str) -> float:
+    """Adds a policy to each namespace that allows all traffic of the probe pods. Returns the time it was accepted."""
+    spec = {
+        "podSelector": {"matchLabels": {LABEL: mark}},
+        "policyTypes": ["Ingress", "Egress"],
+        "ingress": [{}],
+        "egress": [{}],
+    }
+    policies = cluster.resource(written.API_VERSION, "NetworkPolicy")
+    for namespace in namespaces:
+        policies.create({"metadata": {"name": LIFT}, "spec": spec}, namespace)
+    return clock.now()
+
+
+def remove_allow_all(cluster: Cluster, namespaces: Mapping[str, str]) -> float:
+    """Undoes `allow_all`, and returns the time at which that was accepted."""
+    policies = cluster.resource(written.API_VERSION, "NetworkPolicy")
+    for namespace in namespaces:
+        policies.delete(LIFT, namespace, missing_ok=True)
+    return clock.now()
+
+
+def clear(cluster: Cluster, survey: Survey) -> None:
+    """Deletes everything that the survey created."""
+    remove_allow_all(cluster, survey.owner)
+    survey.ground.clear()
+    for namespace in (survey.outside, *survey.visitors):
+        cluster.delete_namespace(namespace, wait=False)

@@ -1,0 +1,177 @@
+"""Measures how long the network takes to enforce a single policy. Each policy of a tenant is deleted and recreated
+while a connection that depends only on it is probed. The run created these tenants and their policies."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.rules.tenancy.network import policy as written
+from pytest_k8sha.rules.tenancy.network import unevaluated
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Route
+from pytest_k8sha.rules.tenancy.network.convergence import CONVERGENCE, patience_after, stopwatch
+from pytest_k8sha.rules.tenancy.network.endpoints import UDP, Pod
+from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
+from pytest_k8sha.rules.tenancy.network.survey import Rules
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Table
+    from pytest_k8sha.rules.tenancy.network.convergence import Enforced
+    from pytest_k8sha.rules.tenancy.network.endpoints import Address
+    from pytest_k8sha.rules.tenancy.network.policy import Policy
+    from pytest_k8sha.rules.tenancy.network.survey import Survey
+
+MAX_TIMED_POLICIES = 8
+"""The maximum number of policies timed per tenant. The others are only listed."""
+
+
+@dataclass(frozen=True)
+class PolicyTiming:
+    """The timing of one policy. The connection ``way`` depends only on it, and ``towards`` is its effect. ``problem``
+    is the reason why a time could not be measured."""
+
+    policy: str
+    way: Cell
+    towards: Expected
+    written: Enforced | None = None
+    removed: Enforced | None = None
+    problem: str = ""
+
+    @property
+    def late(self) -> list[str]:
+        """The changes that the network did not apply while it was observed."""
+        return [
+            f"{change}: {time}, and {self.way} was not {towards}"
+            for change, time, towards in (
+                ("removed", self.removed, _other(self.towards)),
+                ("written", self.written, self.towards),
+            )
+            if time and time.probes and time.hi is None
+        ]
+
+    def rows(self) -> list[dict[str, Any]]:
+        pairs = (("written", self.written), ("removed", self.removed))
+        return [
+            {
+                "policy": self.policy,
+                "change": change,
+                "way": str(self.way),
+                "until it is": str(self.towards if change == "written" else _other(self.towards)),
+                "after at least (s)": round(enforced.lo, 3),
+                "after at most (s)": None if enforced.hi is None else round(enforced.hi, 3),
+            }
+            for change, enforced in pairs
+            if enforced
+        ]
+
+
+def judge_times(judge: Judge, survey: Survey) -> None:
+    """Each policy that decides a connection by itself must take effect in time when created, and stop when deleted.
+    Records each duration as a measurement."""
+    with ThreadPoolExecutor(max(1, len(survey.owner))) as pool:
+        timings = [
+            timed for part in pool.map(lambda space: _tenant(judge, survey, space), survey.owner) for timed in part
+        ]
+    for timed in timings:
+        if timed.problem:
+            judge.unsure(f"policy {timed.policy}", timed.problem)
+            continue
+        overruling = survey.rules.overruling(timed.way.source, timed.way.target, allowed=True)
+        if timed.late and overruling:
+            judge.unsure(
+                f"policy {timed.policy}", f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}"
+            )
+            continue
+        text = "; ".join(timed.late) or f"enforced after {timed.written}"
+        judge.that(
+            not timed.late,
+            f"policy {timed.policy}",
+            seen=text,
+            code="enforced-late",
+            namespace=timed.policy.partition("/")[0],
+        )
+        for change, time in (("enforce", timed.written), ("give up", timed.removed)):
+            if time and time.hi is not None:
+                lo, hi = round(time.lo, 3), round(time.hi, 3)  # a busy machine may send two probes within a millisecond
+                judge.measure(f"time to {change} {timed.policy}", hi, "s", lo, hi)
+    judge.table("time to enforce", [row for timed in timings for row in timed.rows()])
+
+
+def _tenant(judge: Judge, survey: Survey, namespace: str) -> list[PolicyTiming]:
+    """Times a tenant's policies one at a time, because all the others must stay in effect."""
+    policies = [policy for policy in survey.rules.policies if policy.namespace == namespace]
+    timings: list[PolicyTiming] = []
+    for number, policy in enumerate(sorted(policies, key=str)):
+        if number >= MAX_TIMED_POLICIES:
+            judge.skip(f"policy {policy}", f"only {MAX_TIMED_POLICIES} policies of a tenant are timed")
+            continue
+        decisive = decisive_connection(survey.table, survey.rules, survey.every_node, policy)
+        if decisive is None:
+            judge.skip(f"policy {policy}", "no probed connection depends on this policy alone")
+        elif any(timed.late for timed in timings):
+            judge.skip(f"policy {policy}", "not timed, since another policy of the tenant was not enforced in time")
+        else:
+            timings.append(_time(survey, policy, *decisive))
+    return timings
+
+
+def decisive_connection(
+    table: Table, rules: Rules, nodes: Sequence[Address], policy: Policy
+) -> tuple[Cell, Expected] | None:
+    """Returns a connection that behaved as expected and would change without this policy, and the policy's effect on
+    it. Prefers UDP, where a probe is a single packet."""
+    without = Rules([p for p in rules.policies if p is not policy], rules.admin)
+    connections = [
+        cell
+        for cell in table
+        if (cell.route is Route.POD_IP and cell.ask is Ask.ECHO) or cell.ask is Ask.DNS
+        if policy.namespace
+        in {endpoint.namespace.name for endpoint in (cell.source, cell.target) if isinstance(endpoint, Pod)}
+    ]
+    for cell in sorted(connections, key=lambda c: (c.protocol != UDP, c.placement != "other node")):
+        promise = table.promises[cell].expected
+        if promise is Expected.UNDEFINED or table.works(cell) is not True:
+            continue
+        if without.promises([cell], nodes)[cell].expected is _other(promise):
+            return cell, promise
+    return None
+
+
+def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -> PolicyTiming:
+    policies = survey.ground.cluster.resource(written.API_VERSION, "NetworkPolicy")
+    agent, patience = (
+        Agent(survey.ground.cluster.client, connection.source, CONTROL),
+        patience_after(survey.lifted.table.seen),
+    )
+
+    def watch(change: Callable[[], object], towards: Expected) -> Enforced:
+        return stopwatch(agent, connection, change, towards=towards, patience=patience, longest=CONVERGENCE)
+
+    try:
+        body = _for_create(policies.get(policy.name, policy.namespace))
+        try:
+            removed = watch(lambda: policies.delete(policy.name, policy.namespace), _other(towards))
+        finally:
+            recreated = watch(lambda: policies.create(body, policy.namespace), towards)
+    except RequestError as error:
+        return PolicyTiming(str(policy), connection, towards, problem=f"the change could not be watched: {error}")
+    timed = PolicyTiming(str(policy), connection, towards, recreated, removed)
+    if not timed.late and not (removed.probes and recreated.probes):
+        return replace(timed, problem="a change could not be watched: no probe returned a usable result in time")
+    return timed
+
+
+def _for_create(obj: dict[str, Any]) -> dict[str, Any]:
+    """Returns the object in a form that can be created again."""
+    meta = {key: obj["metadata"][key] for key in ("name", "labels", "annotations") if key in obj["metadata"]}
+    return {"metadata": meta, "spec": obj["spec"]}
+
+
+def _other(expected: Expected) -> Expected:
+    return Expected.BLOCKED if expected is Expected.OPEN else Expected.OPEN

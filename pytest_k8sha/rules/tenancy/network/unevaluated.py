@@ -1,0 +1,110 @@
+"""Policies of network plugins and service meshes. Unless evaluated, they may overrule NetworkPolicies."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS, PolicyEffect, specs
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Selector
+
+    Object = Mapping[str, Any]
+
+SHOWN = 4
+
+
+@dataclass(frozen=True)
+class Unevaluated:
+    """A policy, or a kind that could not be listed. It applies in ``namespace``, else in the namespaces of
+    ``selector``, else everywhere. ``can_allow``: it can allow what NetworkPolicies deny, which a mesh cannot.
+    ``external``: it affects only destinations that are not on the pod network."""
+
+    name: str
+    namespace: str = ""
+    directions: tuple[Direction, ...] = DIRECTIONS
+    can_allow: bool = True
+    external: bool = False
+    selector: Selector | None = None
+    group: str = ""
+    """The API group of a listed policy; for an aggregated API, that of the CRDs."""
+
+    def applies_to(self, namespace: Namespace) -> bool:
+        if self.namespace:
+            return self.namespace == namespace.name
+        return self.selector is None or self.selector.matches(namespace.labels)
+
+
+def names(policies: Iterable[Unevaluated]) -> str:
+    unique = list(dict.fromkeys(policy.name for policy in policies))
+    return ", ".join(unique[:SHOWN]) + (f" and {len(unique) - SHOWN} more" if len(unique) > SHOWN else "")
+
+
+def _effect(kind: Kind) -> PolicyEffect | None:
+    """Returns None if a kind does not affect traffic. An undeclared kind named *NetworkPolicy can affect anything."""
+    for addon in NETWORK_ADDONS:
+        if addon.serves(kind) and kind.kind in addon.kinds:
+            return addon.kinds[kind.kind]
+    is_secondary_network = kind.kind == "MultiNetworkPolicy"
+    if is_secondary_network or any(addon.ignores(kind) for addon in NETWORK_ADDONS):
+        return None
+    return PolicyEffect() if kind.kind.endswith("NetworkPolicy") else None
+
+
+def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluated]:
+    """Returns the policies of all kinds that are not ``evaluated``. A kind that cannot be listed counts as a
+    cluster-wide policy."""
+    policies: list[Unevaluated] = []
+    listed = set[tuple[str, str]]()
+    crd_groups = {addon.aggregated_group: addon.group for addon in NETWORK_ADDONS if addon.aggregated_group}
+    for kind in sorted(cluster.kinds, key=lambda kind: kind.group):
+        effect = _effect(kind)
+        key = crd_groups.get(kind.group, kind.group), kind.kind
+        if effect is None or evaluated(kind) or "list" not in kind.verbs or key in listed:
+            continue
+        try:
+            objects = cluster.snapshot.current(kind.api_version, kind.kind)
+        except RequestError as error:
+            directions = effect.directions or DIRECTIONS
+            policies.append(Unevaluated(unlisted(kind, error), "", directions, effect.can_allow, effect.external))
+            continue
+        listed.add(key)
+        policies += [replace(_policy(kind, effect, obj), group=key[0]) for obj in objects if effect.enforced(obj)]
+    for aggregated, crd_group in crd_groups.items():
+        is_down = any(version.startswith(f"{aggregated}/") for version in cluster.client.discovery.unavailable)
+        if is_down and not any(group == crd_group for group, _ in listed):
+            policies.append(Unevaluated(f"the policies of {aggregated} (its API server is unavailable)"))
+    return policies
+
+
+def ip_block_skips_pods(cluster: Cluster) -> bool:
+    """Returns whether the cluster has a network plugin in which an ipBlock does not match pod IPs."""
+    addons = [addon for addon in NETWORK_ADDONS if not addon.ip_block_matches_pods]
+    return any(addon.serves(kind) for addon in addons for kind in cluster.kinds)
+
+
+def unlisted(kind: Kind, error: RequestError) -> str:
+    forbidden = isinstance(error, ApiError) and error.status == 403
+    return f"{kind.qualified} ({'no permission to list them; see `k8sha rbac`' if forbidden else error})"
+
+
+def _policy(kind: Kind, effect: PolicyEffect, obj: Object) -> Unevaluated:
+    namespace = obj["metadata"].get("namespace", "")
+    name = f"{kind.kind}.{kind.group} {f'{namespace}/' if namespace else ''}{name_of(obj)}"
+    scope = "" if effect.cluster_wide(obj) else namespace
+    return Unevaluated(name, scope, effect.directions or _directions(obj), effect.can_allow, effect.external)
+
+
+def _directions(obj: Object) -> tuple[Direction, ...]:
+    """Returns the directions that have rules, such as ``egress`` and ``egressDeny``, or are listed in ``types``."""
+    fields = [str(name).lower() for spec in specs(obj) for name in (*spec, *(spec.get("types") or ()))]
+    return tuple(d for d in DIRECTIONS if any(name.startswith(d.lower()) for name in fields)) or DIRECTIONS

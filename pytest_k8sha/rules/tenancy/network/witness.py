@@ -1,0 +1,85 @@
+"""Searches for the labels, service account and request with which a tenant's pod satisfies a condition."""
+
+from __future__ import annotations
+
+from itertools import combinations, count, product
+from string import ascii_lowercase, digits
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Junction, assign, atoms
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, Variable
+
+    Witness = Mapping[Variable, str | None]
+
+MAX_STEPS = 5000
+
+
+class SearchLimitError(Exception):
+    """The search ended without an answer."""
+
+
+def find(condition: Condition) -> Witness | None:
+    """Returns values that satisfy a condition of comparisons, or None if there are none. Prefers absent values."""
+    steps = count()
+    impossible: set[Condition] = {False}
+
+    def search(rest: Condition) -> Witness | None:
+        if rest is True:
+            return {}
+        if rest in impossible:
+            return None
+        variable = _next_variable(rest)
+        comparisons = [atom for atom in atoms(rest) if isinstance(atom, Comparison) and atom.variable == variable]
+        for value in _candidates(variable, comparisons):
+            if next(steps) > MAX_STEPS:
+                raise SearchLimitError
+            if (values := search(substitute(rest, {variable: value}))) is not None:
+                return {variable: value, **values}
+        impossible.add(rest)
+        return None
+
+    try:
+        return search(condition)
+    except RecursionError as error:
+        raise SearchLimitError from error
+
+
+def substitute(condition: Condition, values: Witness, *, others_absent: bool = False) -> Condition:
+    def resolve(atom: Atom) -> bool | None:
+        if isinstance(atom, Comparison) and (others_absent or atom.variable in values):
+            return atom.holds(values.get(atom.variable))
+        return None
+
+    return assign(condition, resolve)
+
+
+def _next_variable(condition: Condition) -> Variable:
+    """Chooses from the shortest part, which is the first to show a contradiction."""
+    while isinstance(condition, Junction):
+        condition = min(condition.parts, key=lambda part: len(part.parts) if isinstance(part, Junction) else 0)
+    if not isinstance(condition, Comparison):
+        raise TypeError(f"{condition} must be assigned before the search")
+    return condition.variable
+
+
+def _candidates(variable: Variable, comparisons: Sequence[Comparison]) -> Iterator[str | None]:
+    """Yields a value for each combination of results that the comparisons can have."""
+    exact, prefixes, parts, suffixes = (
+        list(dict.fromkeys(value for each in comparisons if each.operator == operator for value in each.values))
+        for operator in ("in", "starts with", "contains", "ends with")
+    )
+    yield "default" if variable.attribute == "account" else None
+    yield from exact
+    # A character that occurs in no pattern cannot complete a match by accident.
+    used = {*"".join((*prefixes, *parts, *suffixes))}
+    filler = next((character for character in f"x{ascii_lowercase}{digits}" if character not in used), "~")
+    while any(filler in value for value in exact):
+        filler += filler[0]
+    for size in range(len(parts) + 1):
+        for middle in combinations(parts, size):
+            for prefix, suffix in product(["", *prefixes], ["", *suffixes]):
+                yield filler.join((prefix, *middle, suffix))

@@ -1,0 +1,56 @@
+"""Reads the objects that a diagnosis shows, under one deadline and without secrets."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import K8shaError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.safety.secret_masks import Masks
+
+
+@dataclass
+class Reader:
+    """Reads one part of a diagnosis under the shared deadline. ``lines`` holds (section, line, is anomalous), not yet
+    redacted. ``missing`` lists what could not be read, ``partly`` what was truncated, and ``at`` what is being read
+    now."""
+
+    cluster: Cluster
+    clock: Deadline
+    masks: Masks
+    lines: list[tuple[str, str, bool]] = field(default_factory=list)
+    missing: list[str] = field(default_factory=list)
+    partly: set[str] = field(default_factory=set)
+    at: str = ""
+
+    def get(self, path: str, **query: Any) -> Any:
+        """Raises `ApiError`, and `TransportError` when the deadline passes first."""
+        left = max(0.05, self.clock.left)
+        return self.cluster.client.request("GET", path, query=query or None, timeout=left)
+
+    def list(self, section: str, path: str) -> list[dict[str, Any]] | None:
+        """The objects of a collection; None, with the reason noted, when it cannot be read."""
+        self.at = section
+        if self.clock.passed:
+            self.missing.append(f"{section}: no time was left")
+            return None
+        try:
+            answer = self.get(path, limit=OBJECTS)
+        except K8shaError as error:
+            self.missing.append(f"{section}: {error}")
+            return None
+        if answer.get("metadata", {}).get("continue"):
+            self.missing.append(f"{section}: more than {OBJECTS}")
+            self.partly.add(section)
+        return list(answer.get("items") or [])
+
+    def tell(self, section: str, line: str, *, notable: bool = False) -> None:
+        self.lines.append((section, line, notable))
+
+
+OBJECTS = 200
+"""The maximum number of objects of one kind that are read in a namespace."""

@@ -1,0 +1,74 @@
+"""Reads what the policies of admission engines match. One webhook serves all policies of an engine, so the webhook's
+own rules and selectors do not show what each policy excludes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.workloads.model import Object
+
+
+@dataclass(frozen=True)
+class EngineRule:
+    """An enforced rule. An object or namespace that does not match one of the selectors may bypass it. ``only_new``
+    lists the workload resources that it validates on CREATE but not on UPDATE."""
+
+    name: str
+    object_selectors: list[Object]
+    namespace_selectors: list[Object]
+    only_new: tuple[str, ...] = ()
+
+
+class AdmissionEngine(Protocol):
+    """An admission webhook that is configured with custom resources."""
+
+    def is_policy(self, kind: Kind) -> bool:
+        """Returns whether objects of this kind are policies of the engine."""
+
+    def rules(self, policy: Object, namespace: Mapping[str, Any]) -> Iterable[EngineRule]:
+        """Returns the rules of a policy that are enforced in the namespace with this metadata."""
+
+
+ADMISSION_ENGINES: ExtensionPoint[AdmissionEngine] = ExtensionPoint("admission_engines")
+
+
+@dataclass(frozen=True)
+class ExemptingAnnotation:
+    """An annotation with which an object can ask the validating webhook of this name to skip it."""
+
+    webhook: str
+    key: str
+    value: str
+    remedy: str
+
+
+EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint("exempting_annotations")
+
+
+def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:
+    """Yields the rules that apply to a namespace. Raises `ApiError` and `TransportError`."""
+    for kind in cluster.kinds:
+        for engine in ADMISSION_ENGINES:
+            if engine.is_policy(kind):
+                metadata = cluster.resource("v1", "Namespace").get(namespace)["metadata"]
+                for policy in cluster.resource(kind.api_version, kind.kind).list(namespace if kind.namespaced else ""):
+                    yield from engine.rules(policy, metadata)
+
+
+def matches_namespace(match: Object, namespace: Mapping[str, Any]) -> bool:
+    """Returns whether ``namespaces``, ``excludedNamespaces`` and ``namespaceSelector`` all select the namespace."""
+    return (
+        any(fnmatchcase(namespace["name"], pattern) for pattern in match.get("namespaces") or ["*"])
+        and not any(fnmatchcase(namespace["name"], pattern) for pattern in match.get("excludedNamespaces") or [])
+        and selects(match.get("namespaceSelector") or {}, namespace.get("labels") or {})
+    )

@@ -1,0 +1,226 @@
+"""Proposes a mapping file from the objects of a cluster, for a person to review and keep."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+import yaml
+
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.rules.tenancy import bound_personas, namespace_owners
+from pytest_k8sha.rules.tenancy.bound_personas import slug
+from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME
+from pytest_k8sha.rules.tenancy.promises import PROMISES
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.bound_personas import Bound, FoundPersona
+    from pytest_k8sha.rules.tenancy.mapping import MappingFile
+    from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceGroup
+
+ENFORCE = "pod-security.kubernetes.io/enforce"
+NAME_LENGTH = 32
+NOT_PROMISED = {"namespaces", "lifecycle", "object"}
+"""The promises omitted when a namespace manager lets users create namespaces. No existing tenant has the last two."""
+
+
+@dataclass(frozen=True)
+class ProposedTenant:
+    """One entry of the mapping, with the reasons for it."""
+
+    name: str
+    namespaces: tuple[str, ...]
+    reason: str
+    personas: tuple[FoundPersona, ...]
+    members: tuple[str, ...] = ()
+    shared: tuple[str, ...] = ()
+    """Subjects that are bound in its namespaces and in those of other tenants."""
+    system: str = ""
+    restricted: bool = False
+
+    def as_dict(self) -> dict[str, Any]:
+        """The entry as `pytest_k8sha.rules.tenancy.mapping.Mapped` reads it."""
+        expects = {
+            **({"podSecurity": "restricted"} if self.restricted else {}),
+            **({"members": [*self.members]} if self.members else {}),
+        }
+        return {
+            "name": self.name,
+            "namespaces": [*self.namespaces],
+            "personas": {persona.role: persona.as_dict() for persona in self.personas},
+            **({"expects": expects} if expects else {}),
+            **({"promises": [promise for promise in PROMISES if promise not in NOT_PROMISED]} if self.system else {}),
+        }
+
+
+@dataclass(frozen=True)
+class Missed:
+    """A namespace that a mapping omits. ``tenant`` is the mapped tenant that it belongs to, if any."""
+
+    namespace: str
+    reason: str
+    tenant: str = ""
+    platform: bool = False
+
+    @property
+    def remedy(self) -> str:
+        if self.tenant:
+            return f"add it to tenant {self.tenant}"
+        return "add it to `platform`" if self.platform else "add its tenant, or add it to `platform`"
+
+
+@dataclass(frozen=True)
+class Proposal:
+    """The tenants of a cluster, and its other namespaces with the reason."""
+
+    tenants: tuple[ProposedTenant, ...]
+    platform: Mapping[str, str] = field(default_factory=dict)
+
+    def missed(self, mapping: MappingFile) -> list[Missed]:
+        """Returns the tenant namespaces that the mapping lists neither under a tenant nor under ``platform``. If it has
+        ``platform``, it must also list the namespaces that were assigned to the platform only by name."""
+        owner_names = {name: tenant.name for tenant in mapping.tenants for name in tenant.namespaces}
+        missed = []
+        for tenant in self.tenants:
+            mapped = {owner_names[name] for name in tenant.namespaces if name in owner_names}
+            mapped |= {entry.name for entry in mapping.tenants if entry.name == tenant.name}
+            owner = "".join(mapped) if len(mapped) == 1 else ""
+            missed += [
+                Missed(name, tenant.reason, owner)
+                for name in tenant.namespaces
+                if name not in owner_names and not mapping.is_platform(name)
+            ]
+        guessed = [name for name, reason in self.platform.items() if reason == BY_NAME] if mapping.platform else []
+        return missed + [
+            Missed(name, f"assigned to the platform {BY_NAME}", platform=True)
+            for name in guessed
+            if name not in owner_names and not mapping.is_platform(name)
+        ]
+
+    def absent(self, mapping: MappingFile) -> list[str]:
+        """The namespaces of the mapping that the cluster does not have."""
+        existing = {*self.platform, *(name for tenant in self.tenants for name in tenant.namespaces)}
+        return [name for tenant in mapping.tenants for name in tenant.namespaces if name not in existing]
+
+
+def propose(
+    namespaces: Iterable[Mapping[str, Any]], bindings: Iterable[Mapping[str, Any]], label: str = ""
+) -> Proposal:
+    """Returns the proposal for these Namespace and RoleBinding objects. ``label`` is the label key that names a
+    namespace's tenant; by default it is detected."""
+    spaces = [dict(space) for space in namespaces]
+    bound = bound_personas.subjects(bindings)
+    grouping = namespace_owners.group(spaces, bound, label)
+    levels = {name_of(space): labels_of(space).get(ENFORCE) for space in spaces}
+    foreign = _shared(grouping.groups, bound)
+    names: set[str] = set()
+    tenants = []
+    for entry in grouping.groups:
+        personas, members = bound_personas.personas(entry.namespaces, bound, foreign)
+        bound_subjects = {subject for name in entry.namespaces for subject in bound.get(name, ())}
+        tenants.append(
+            ProposedTenant(
+                name=_name(entry.owner.name, names),
+                namespaces=entry.namespaces,
+                reason=entry.owner.reason,
+                personas=tuple(personas),
+                members=tuple(members),
+                shared=tuple(sorted(bound_subjects & foreign)),
+                system=entry.owner.system,
+                restricted=all(levels[name] == "restricted" for name in entry.namespaces),
+            )
+        )
+    return Proposal(tuple(tenants), grouping.platform)
+
+
+def read(cluster: Cluster, label: str = "") -> Proposal:
+    """The proposal for a cluster. Raises `ApiError` and `TransportError`."""
+    namespaces = cluster.snapshot.current("v1", "Namespace")
+    return propose(namespaces, cluster.snapshot.current("rbac.authorization.k8s.io/v1", "RoleBinding"), label)
+
+
+def _shared(groups: Iterable[NamespaceGroup], bound: Bound) -> set[str]:
+    """The subjects that are bound in the namespaces of several tenants."""
+    bound_so_far, shared = set[str](), set[str]()
+    for entry in groups:
+        bound_subjects = {subject for name in entry.namespaces for subject in bound.get(name, ())}
+        shared |= bound_subjects & bound_so_far
+        bound_so_far |= bound_subjects
+    return shared
+
+
+def _name(text: str, names_in_use: set[str]) -> str:
+    """Returns an unused tenant name: a DNS label that starts with a letter."""
+    label = slug(text) or "tenant"
+    label = (label if label[0].isalpha() else f"t-{label}")[:NAME_LENGTH].strip("-")
+    name, number = label, 1
+    while name in names_in_use:
+        number += 1
+        name = f"{label[: NAME_LENGTH - 4].strip('-')}-{number}"
+    names_in_use.add(name)
+    return name
+
+
+# --- the file --------------------------------------------------------------------------------------------------------
+
+HEAD = """\
+Proposed by `k8sha tenants find` for cluster {cluster}: read it, correct it, and keep it as tenants.yaml.
+Only the authenticator knows a user's groups: add them, because they affect RBAC.
+A user called member-of-… is a placeholder that has the permissions of the group."""
+
+
+def as_yaml(proposal: Proposal, cluster: str) -> str:
+    """The mapping file, with comments that give the reasons."""
+    lines = [*_comments(HEAD.format(cluster=_plain(cluster)).splitlines()), "tenants:"]
+    for tenant in proposal.tenants:
+        lines += entry_lines(tenant)
+    if proposal.platform:
+        lines += ["", *_comments(["Namespaces that belong to no tenant. `*` stands for any text."]), "platform:"]
+        lines += [f"- {_flow(name)}  # {_plain(reason)}" for name, reason in proposal.platform.items()]
+    return "\n".join(lines)
+
+
+def entry_lines(tenant: ProposedTenant) -> list[str]:
+    """One entry of the key ``tenants``."""
+    data = tenant.as_dict()
+    lines = [
+        "",
+        *_comments([tenant.reason]),
+        f"- name: {_flow(tenant.name)}",
+        f"  namespaces: {_flow(data['namespaces'])}",
+    ]
+    if tenant.shared:
+        lines += _comments(
+            [f"not used as personas, since other tenants bind them too: {', '.join(tenant.shared)}"], "  "
+        )
+    lines.append("  personas:")
+    for persona in tenant.personas:
+        lines += [*_comments([persona.reason], "    "), f"    {_flow(persona.role)}: {_flow(persona.as_dict())}"]
+    if "expects" in data:
+        if tenant.members:
+            lines += _comments(
+                ["members have the roles of a persona: delete those who do not belong to the tenant"], "  "
+            )
+        lines.append(f"  expects: {_flow(data['expects'])}")
+    if "promises" in data:
+        lines += _comments([f"without `namespaces`: users of {tenant.system} may create their own"], "  ")
+        lines.append(f"  promises: {_flow(data['promises'])}")
+    return lines
+
+
+def _comments(texts: Sequence[str], indent: str = "") -> list[str]:
+    return [f"{indent}# {_plain(text)}" for text in texts]
+
+
+def _plain(text: str) -> str:
+    """Returns the text on one line: a user name may contain a newline, which would end the YAML comment."""
+    return " ".join("".join(character if character.isprintable() else " " for character in text).split())
+
+
+def _flow(value: str | Collection[Any]) -> str:
+    """The value in YAML on one line."""
+    text = yaml.safe_dump(value, default_flow_style=True, sort_keys=False, allow_unicode=True, width=2**31)
+    return text.removesuffix("...\n").strip()

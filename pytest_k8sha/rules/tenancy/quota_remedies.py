@@ -1,0 +1,132 @@
+"""Remedies that add a ResourceQuota or a LimitRange, in an order that keeps the pods of the namespace running.
+
+Both apply only when a pod is created, so a wrong value goes unnoticed until the next rollout or drain.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
+from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules.workloads.limit_ranges import container_defaults
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+MANDATORY = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
+"""A quota for one of these refuses every pod with a container that does not set it."""
+
+LISTED = 5
+"""The number of pods that a remedy names."""
+
+CLAIM_SIZES = (
+    "set min and max of storage in a LimitRange of type PersistentVolumeClaim; first check that all existing claims "
+    "and volumeClaimTemplates are within that range, or they can no longer be updated or created"
+)
+
+
+@dataclass(frozen=True)
+class QuotaRemedies:
+    """The remedies for one namespace. ``pods`` holds pod specs, by a name such as ``Pod web-0``."""
+
+    pods: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    limit_ranges: Sequence[Mapping[str, Any]] = ()
+
+    @classmethod
+    def read(cls, cluster: Cluster, namespace: str) -> QuotaRemedies:
+        """Without permission to list pods and LimitRanges, the remedies keep their warnings but name no pod."""
+        try:
+            pods = cluster.snapshot.current("v1", "Pod", namespace)
+            limit_ranges = cluster.snapshot.current("v1", "LimitRange", namespace)
+        except ApiError as error:
+            if error.status != 403:
+                raise
+            return cls()
+        return cls({f"Pod {name_of(p)}": p["spec"] for p in pods if not is_terminated(p)}, limit_ranges)
+
+    def add_quota(self, *resources: str) -> str:
+        """Adds resources to a quota, after the defaults that this requires."""
+        add = (
+            f"add {', '.join(resources)} to a ResourceQuota without scopes, above the current usage and with room for "
+            "rolling updates"
+        )
+        defaults = container_defaults(self.limit_ranges)
+        missing = [r.split(".") for r in resources if r in MANDATORY]
+        missing = [[part, name] for part, name in missing if name not in defaults[part]]
+        if not missing:
+            return add
+        refused = [pod for part, name in missing for pod, values in self._containers() if _lacks(values, part, name)]
+        fields = [self._default_limit(name) for part, name in missing if part == "limits"]
+        # Without a default request, each container would request the default limit.
+        fields += [f"a small defaultRequest.{name}" for name in dict.fromkeys(name for _, name in missing)]
+        return (
+            f"the quota will refuse new pods without {' or '.join(map('.'.join, missing))}"
+            f"{f', such as the replacements of {_listed(refused)}' if refused else ''}: first create a LimitRange of "
+            f"type Container with {' and '.join(fields)}; then {add}"
+        )
+
+    def add_priority_quota(self, name: str) -> str:
+        """Adds a quota for a PriorityClass."""
+        users = [pod for pod, spec in self.pods.items() if spec.get("priorityClassName") == name]
+        add = f"add a ResourceQuota with a scopeSelector for PriorityClass {name}"
+        if not users:
+            return f"{add}, with pods: 0 unless the tenant needs the class"
+        return (
+            f"the class is used by {_listed(users)}: first move those workloads to another class, or leave room for "
+            f"them in the quota; then {add}"
+        )
+
+    def set_defaults(self, name: str) -> str:
+        """Adds the default limit and request of ``cpu`` or ``memory``."""
+        return f"set {self._default_limit(name)} and a small defaultRequest.{name} in a LimitRange of type Container"
+
+    def set_range(self, name: str) -> str:
+        """Adds the minimum, maximum and ratio. Without defaults, the API server uses the maximum as the request."""
+        sizes = [
+            (parse(size), size, pod)
+            for pod, values in self._containers()
+            for part in ("requests", "limits")
+            if (size := (values.get(part) or {}).get(name))
+        ]
+        current_range = ""
+        if sizes:
+            (_, low, smallest), (_, high, largest) = min(sizes), max(sizes)
+            current_range = f" (now from {low} in {smallest} to {high} in {largest})"
+        return (
+            f"first set default and defaultRequest of {name}, or max becomes both; then set min, max and "
+            f"maxLimitRequestRatio of {name} in a LimitRange of type Container so that the running containers "
+            f"fit{current_range}, or their replacements are refused"
+        )
+
+    def _default_limit(self, name: str) -> str:
+        """A pod is invalid if a container gets a default limit below its own request."""
+        requests = [
+            (parse(request), request, pod)
+            for pod, values in self._containers()
+            if _lacks(values, "limits", name) and (request := (values.get("requests") or {}).get(name))
+        ]
+        conditions = ["at least {1}, which {2} requests".format(*max(requests))] if requests else []
+        if name == "memory":
+            conditions.append("above the peak usage of the containers, which are OOM-killed at the limit")
+        return f"default.{name}" + (f" ({', and '.join(conditions)})" if conditions else "")
+
+    def _containers(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
+        """The ``resources`` of each container, with the name of its pod."""
+        for pod, spec in self.pods.items():
+            for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+                yield pod, container.get("resources") or {}
+
+
+def _lacks(resources: Mapping[str, Any], part: str, name: str) -> bool:
+    """A request defaults to the container's limit."""
+    return not any(name in (resources.get(key) or {}) for key in (part, "limits"))
+
+
+def _listed(pods: Iterable[str]) -> str:
+    names = sorted(set(pods))
+    return ", ".join(names[:LISTED]) + (f" and {len(names) - LISTED} more" if len(names) > LISTED else "")

@@ -1,0 +1,185 @@
+"""Bindings whose subjects are open to everybody: anonymous requests, all authenticated users, all service accounts.
+
+The permissions are evaluated, not the names of roles and bindings: a default binding fails once its role is widened.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import product
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.rules.tenancy.access import READING, Pair
+from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, WithDistributions
+from pytest_k8sha.rules.tenancy.grants import DEFAULT_BINDINGS, format_rule
+from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED, subject_name
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+    Object = Mapping[str, Any]
+
+ANONYMOUS_SUBJECTS = (f"User {ANONYMOUS}", f"Group {UNAUTHENTICATED}")
+ALL_ACCOUNTS = "Group system:serviceaccounts"
+
+_KUBERNETES_SUBJECTS = {
+    **dict.fromkeys(ANONYMOUS_SUBJECTS, "every request without credentials"),
+    "Group system:authenticated": "every authenticated user and service account",
+    ALL_ACCOUNTS: "every service account",
+}
+PUBLIC_SUBJECTS = WithDistributions(_KUBERNETES_SUBJECTS, lambda distribution: distribution.subjects)
+"""Who each subject stands for. The kind matters: a Group named system:anonymous has no members."""
+
+PUBLIC_PATHS = frozenset(
+    {"", "api", "apis", "openapi", "version", "healthz", "livez", "readyz", ".well-known", "openid"}
+)
+"""The first segment of the non-resource URLs for discovery, health checks and service account issuer discovery."""
+
+CLUSTER_INFO = "kube-public", Pair("get", "", "configmaps", name="cluster-info")
+"""kubeadm publishes this ConfigMap to joining nodes, which have no credentials yet."""
+
+
+@dataclass(frozen=True)
+class Grant:
+    """A rule that gives a subject more than the defaults. ``source`` is the role that declares the rule."""
+
+    binding: Object
+    subject: str
+    rule: Object
+    source: str
+
+    @property
+    def role(self) -> str:
+        return f"{self.binding['roleRef']['kind']} {self.binding['roleRef']['name']}"
+
+    @property
+    def code(self) -> str:
+        """The code for this rule alone; see `cause_code`."""
+        fields = ("verbs", "resources", "nonResourceURLs")
+        rule = ":".join(",".join(sorted(self.rule[field])) for field in fields if self.rule.get(field))
+        return f"public-binding:{self.subject.partition(' ')[2]}:{rule}"
+
+    @property
+    def description(self) -> str:
+        namespace = namespace_of(self.binding)
+        members = PUBLIC_SUBJECTS.get(self.subject) or f"any pod of namespace {account_namespace(self.subject)}"
+        origin = self.role if self.source == self.role else f"{self.role}, aggregated from {self.source}"
+        scope = f"in namespace {namespace}" if namespace else "cluster-wide"
+        return f"{self.subject} ({members}) is granted {format_rule(self.rule)} {scope} by {origin}"
+
+    @property
+    def remedy(self) -> str:
+        if self.subject in DEFAULT_BINDINGS.get(self.binding["roleRef"]["name"], ()):
+            return f"remove this rule from {self.source}; keep the binding, because clients need the default rules"
+        return (
+            "first bind the users or service accounts that need these permissions by name, then remove "
+            f"{self.subject} from {binding_name(self.binding)}"
+        )
+
+
+def cause_code(grants: Sequence[Grant]) -> str:
+    """The code for all grants of one binding to one subject, so that any further permission is reported."""
+    rules = []
+    for rule in (grant.rule for grant in grants):
+        triples = product(rule.get("apiGroups") or [], rule.get("resources") or [], rule.get("resourceNames") or [""])
+        parts = ((group, resource.partition("/"), name) for group, resource, name in triples)
+        resources = [Pair("", group, resource, sub, name).what for group, (resource, _, sub), name in parts]
+        rules.append(f"{','.join(sorted(rule['verbs']))} {','.join(sorted(resources or rule['nonResourceURLs']))}")
+    return f"public-binding:{grants[0].subject.partition(' ')[2]}:{';'.join(dict.fromkeys(rules))}"
+
+
+class Roles:
+    """Roles and ClusterRoles, from a cluster or from manifests."""
+
+    def __init__(self, roles: Iterable[Object], cluster_roles: Iterable[Object]) -> None:
+        self._roles = {(role["metadata"].get("namespace", ""), name_of(role)): role for role in roles}
+        self._cluster_roles = {name_of(role): role for role in sorted(cluster_roles, key=name_of)}
+
+    def of(self, binding: Object) -> Object | None:
+        """The role that a binding refers to; None if it is unknown."""
+        reference = binding["roleRef"]
+        if reference["kind"] == "Role":
+            return self._roles.get((namespace_of(binding), reference["name"]))
+        return self._cluster_roles.get(reference["name"])
+
+    def grants(self, binding: Object, subject: str) -> list[Grant]:
+        """The rules of the binding's role that exceed the defaults; those that include Secrets come first."""
+        role, kind = self.of(binding), binding["roleRef"]["kind"]
+        grants = [
+            Grant(binding, subject, rule, f"{kind} {name_of(source)}")
+            for source in (self._sources(role, {name_of(role)}) if role else ())
+            for rule in source.get("rules") or []
+            if not is_default_rule(rule, subject, namespace_of(binding))
+        ]
+        return sorted(grants, key=lambda grant: not {"secrets", "*"} & {*(grant.rule.get("resources") or ())})
+
+    def _sources(self, role: Object, visited: set[str]) -> Iterator[Object]:
+        """The ClusterRoles that are aggregated into a role, then the role itself."""
+        for selector in (role.get("aggregationRule") or {}).get("clusterRoleSelectors") or []:
+            for name, other in self._cluster_roles.items():
+                if name not in visited and selects(selector, labels_of(other)):
+                    visited.add(name)
+                    yield from self._sources(other, visited)
+        yield role
+
+
+def is_default_rule(rule: Object, subject: str, namespace: str) -> bool:
+    """Whether a rule grants only what Kubernetes and its distributions grant to everybody. ``namespace`` is that of the
+    RoleBinding, and empty for a ClusterRoleBinding."""
+    verbs = rule.get("verbs") or []
+    urls = [] if namespace else rule.get("nonResourceURLs") or []  # they have no effect in a RoleBinding
+    public = PUBLIC_PATHS.union(*(distro.paths for distro in DEFAULT_PERMISSIONS))
+    if any({*verbs} - {"get", "head"} or url.removeprefix("/").partition("/")[0] not in public for url in urls):
+        return False
+    permissions = product(
+        verbs, rule.get("apiGroups") or [], rule.get("resources") or [], rule.get("resourceNames") or [""]
+    )
+    return all(
+        _is_default(Pair(verb, group, resource.partition("/")[0], resource.partition("/")[2], name), subject, namespace)
+        for verb, group, resource, name in permissions
+    )
+
+
+def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
+    anonymous = subject in ANONYMOUS_SUBJECTS
+    if pair.tolerable or (namespace, pair) == CLUSTER_INFO:
+        return True
+    if pair.resource == "podsecuritypolicies":  # removed in Kubernetes 1.25; EKS bound one to all users
+        return True
+    if any(
+        distro.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous) for distro in DEFAULT_PERMISSIONS
+    ):
+        return True
+    # Add-ons publish their version or CA bundle to all users in a named ConfigMap.
+    published = bool(namespace and pair.name) and pair.verb in READING and pair.resource == "configmaps"
+    return published and not anonymous
+
+
+def namespace_of(binding: Object) -> str:
+    """Empty for a ClusterRoleBinding, whose namespace the API server ignores."""
+    return "" if binding.get("kind") == "ClusterRoleBinding" else str(binding["metadata"].get("namespace") or "")
+
+
+def binding_name(binding: Object) -> str:
+    namespace, name = namespace_of(binding), name_of(binding)
+    return f"RoleBinding {namespace}/{name}" if namespace else f"ClusterRoleBinding {name}"
+
+
+def subjects_of(binding: Object) -> list[str]:
+    """The subjects as the authorizer sees them: ``User NAME`` or ``Group NAME``."""
+    names = (
+        f"{'Group' if subject['kind'] == 'Group' else 'User'} {subject_name(subject, namespace_of(binding))}"
+        for subject in binding.get("subjects") or []
+    )
+    return list(dict.fromkeys(names))
+
+
+def account_namespace(subject: str) -> str:
+    """Returns the namespace if the subject is its default service account or its group of all service accounts;
+    otherwise empty."""
+    match subject.split(":"):
+        case ["Group system", "serviceaccounts", namespace] | ["User system", "serviceaccount", namespace, "default"]:
+            return namespace
+    return ""

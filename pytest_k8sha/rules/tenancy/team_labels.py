@@ -1,0 +1,59 @@
+"""Finds the team of each namespace and object of a cluster: from its tenants first, and then from labels."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.model import LABEL_RUN, PLATFORM, UNASSIGNED
+from pytest_k8sha.rules.tenancy import namespace_owners
+from pytest_k8sha.rules.workloads.namespaces import is_system
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+
+@dataclass
+class Teams:
+    """The team of each namespace. ``keys`` are the label keys that name a team, in order of precedence."""
+
+    namespaces: dict[str, str] = field(default_factory=dict)
+    keys: list[str] = field(default_factory=list)
+    usable_keys: dict[str, int] = field(default_factory=dict)
+    """For a namespace with an owner: how many of the keys override that owner when an object has them."""
+
+    def of_object(self, obj: dict[str, Any]) -> str:
+        """Returns the team that an object's label names. Empty if the owner of its namespace applies."""
+        namespace, labels = obj["metadata"].get("namespace", ""), labels_of(obj)
+        team = next((labels[key] for key in self.keys[: self.usable_keys.get(namespace)] if labels.get(key)), "")
+        return "" if team == self.namespaces.get(namespace) else team
+
+
+def assign(
+    namespaces: Iterable[dict[str, Any]],
+    tenants: Mapping[str, str],
+    keys: Sequence[str] = (),
+    is_platform: Callable[[str], bool] = lambda _: False,
+) -> Teams:
+    """Returns the teams for these Namespace objects. ``tenants`` maps namespaces to the run's tenants. Without
+    ``keys``, the labels are ``team``, the cluster's most frequent owner label, and ``owner``."""
+    spaces = {name_of(space): space for space in namespaces}
+    metas = [space["metadata"] for space in spaces.values()]
+    managed = namespace_owners.managed(metas)
+    defaults = dict.fromkeys(filter(None, ("team", namespace_owners.owner_label(metas), "owner")))
+    teams = Teams(dict(tenants), list(keys or defaults), dict.fromkeys(tenants, 0))
+    for name, space in spaces.items():
+        labels = labels_of(space)
+        key = next((key for key in teams.keys if labels.get(key)), "")
+        if name in tenants:
+            continue
+        if is_platform(name):
+            teams.namespaces[name] = PLATFORM
+        elif name in managed and not (keys and key) and not is_system(name):
+            teams.namespaces[name], teams.usable_keys[name] = managed[name].name, 0
+        elif key:
+            teams.namespaces[name], teams.usable_keys[name] = labels[key], teams.keys.index(key) + 1
+        else:
+            teams.namespaces[name] = PLATFORM if is_system(name) or LABEL_RUN in labels else UNASSIGNED
+    return teams

@@ -1,0 +1,305 @@
+"""A tenant and its personas: the users and service accounts that act for it, each with real credentials."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.tenancy import credentials
+from pytest_k8sha.rules.tenancy.promises import PROMISES
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from pydantic import BaseModel
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.spec import Expectations, TenantOrder
+
+
+class Persona:
+    """An identity of a tenant: a user with groups, a service account, or the user that ``connect`` logs in as.
+
+    ``user`` and ``groups`` are what the authorizer sees, including the groups that the API server adds. If only the
+    server knows them, they are requested once.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        role: str,
+        *,
+        user: str = "",
+        groups: tuple[str, ...] = (),
+        account: str = "",
+        namespace: str = "",
+        connect: Callable[[Persona], Client] | None = None,
+    ) -> None:
+        self.cluster = cluster
+        self.role = role
+        self.account = account
+        self.namespace = namespace
+        self.home = namespace
+        """The namespace of a service account, or else the default namespace of the tenant."""
+        self._user = user
+        self._own_groups = groups
+        self._connect = connect
+
+    def __str__(self) -> str:
+        return f"{self.role} ({self.user})"
+
+    @cached_property
+    def user(self) -> str:
+        if self.account:
+            return f"system:serviceaccount:{self.namespace}:{self.account}"
+        return self._user or str(self._seen["username"])
+
+    @cached_property
+    def groups(self) -> tuple[str, ...]:
+        if self.account:
+            return ("system:serviceaccounts", f"system:serviceaccounts:{self.namespace}", "system:authenticated")
+        return (*self._own_groups, "system:authenticated") if self._user else tuple(self._seen.get("groups") or ())
+
+    @property
+    def impersonated(self) -> bool:
+        """Whether the administrator impersonates this persona, so that no authenticator ever identifies it."""
+        return self.client.impersonates
+
+    @cached_property
+    def _seen(self) -> dict[str, Any]:
+        """The identity that the server sees."""
+        return credentials.seen(self.client)
+
+    @cached_property
+    def client(self) -> Client:
+        """A client with this persona's credentials (a client certificate, a service account token or a kubeconfig), or
+        the administrator's client impersonating it. Raises `ActingFailed`."""
+        return credentials.proved(self.role, self._credentials)
+
+    def _credentials(self) -> Client:
+        if self._connect:
+            return self._connect(self)
+        if self.account:
+            return self.cluster.service_account(self.account, self.namespace)
+        return self.cluster.user(self.user, self._own_groups)
+
+    def resource(self, api_version: str, kind: str) -> Resource:
+        """The operations on one kind, as this persona."""
+        return self.client.resource(api_version, kind)
+
+    def request(self, verb: str, obj: Mapping[str, Any], **query: Any) -> Any:
+        """Sends one request with a Kubernetes verb (get, list, watch, create, update, patch, delete, deletecollection)
+        on an object, as this persona. A watch ends at its first event, or after one second. Raises `ApiError` and
+        `TransportError`."""
+        meta = obj["metadata"]
+        kind = self.client.discovery.find(obj["apiVersion"], obj["kind"])
+        collection = kind.path(meta.get("namespace", ""))
+        path = kind.path(meta.get("namespace", ""), meta.get("name", ""))
+        match verb:
+            case "get":
+                return self.client.request("GET", path, query=query)
+            case "list":
+                return self.client.request("GET", collection, query={"limit": 1, **query})
+            case "watch":
+                watching = {"watch": "true", "timeoutSeconds": 1, "resourceVersion": "0", **query}
+                return next(self.client.stream(collection, query=watching), None)
+            case "create":
+                return self.client.request("POST", collection, query=query, body=dict(obj))
+            case "update":
+                return self.client.request("PUT", path, query=query, body=dict(obj))
+            case "patch":
+                return self.client.request("PATCH", path, query=query, body={"metadata": {}})
+            case "delete":
+                return self.client.request("DELETE", path, query=query)
+            case "deletecollection":
+                return self.client.request("DELETE", collection, query=query)
+        raise NotEvaluated("unknown verb", value=verb)
+
+    def review(
+        self, verb: str, *, group: str = "", resource: str, subresource: str = "", namespace: str = "", name: str = ""
+    ) -> Object:
+        """Returns the body of a SubjectAccessReview with this persona's user **and** groups. If the identity came from
+        the server, its other attributes are included: the authorizers of GKE and EKS use ``extra``."""
+        attributes = {
+            "verb": verb,
+            "group": group,
+            "resource": resource,
+            "subresource": subresource,
+            "namespace": namespace,
+            "name": name,
+        }
+        identity = {} if self.account or self._user else self._seen
+        return {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SubjectAccessReview",
+            "spec": {
+                **{key: identity[key] for key in ("uid", "extra") if identity.get(key)},
+                "user": self.user,
+                "groups": list(self.groups),
+                "resourceAttributes": {k: v for k, v in attributes.items() if v},
+            },
+        }
+
+    def may(
+        self, verb: str, *, group: str = "", resource: str, subresource: str = "", namespace: str = "", name: str = ""
+    ) -> tuple[bool, str]:
+        """Returns the authorizers' decision and reason: ``RBAC: allowed by RoleBinding …``. Raises `Inconclusive` if an
+        authorizer failed: an error is never a denial."""
+        body = self.review(
+            verb, group=group, resource=resource, subresource=subresource, namespace=namespace, name=name
+        )
+        answer = self.cluster.client.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", body=body)
+        status = answer["status"]
+        if status.get("evaluationError") and not status.get("allowed"):
+            raise Inconclusive(
+                f"an authorizer could not decide whether {self} may {verb} {resource}: {status['evaluationError']}",
+                remedy="check for an authorization webhook that does not respond",
+            )
+        return bool(status.get("allowed")), str(status.get("reason") or "")
+
+
+class Tenant:
+    """A tenant of one cluster. ``namespaces[0]`` is the default namespace for its objects."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        name: str,
+        namespaces: tuple[str, ...],
+        personas: Mapping[str, Persona],
+        *,
+        order: TenantOrder | None = None,
+        model: TenancyModel | None = None,
+    ) -> None:
+        self.cluster = cluster
+        self.name = name
+        self.namespaces = namespaces
+        self.personas = dict(personas)
+        for persona in self.personas.values():
+            persona.home = persona.home or namespaces[0]
+        self.order = order
+        """The tenant's spec, with its template rendered."""
+        self.model = model
+        """The model that created it and can create another; None for a tenant without a model."""
+
+    def __repr__(self) -> str:
+        return f"<Tenant {self.name} on {self.cluster.name}: {', '.join(self.namespaces)}>"
+
+    def __str__(self) -> str:
+        return f"tenant {self.name}"
+
+    @property
+    def namespace(self) -> str:
+        return self.namespaces[0]
+
+    def persona(self, role: str) -> Persona:
+        """Raises `NotEvaluated` when the tenant has no persona in that role."""
+        try:
+            return self.personas[role]
+        except KeyError:
+            raise NotEvaluated(f"tenant {self.name} has no {role}", value=role, allowed=self.personas) from None
+
+    def accounts(self) -> list[Persona]:
+        """Every service account of its namespaces: a user who runs pods there may act as any of them."""
+        return [
+            Persona(self.cluster, "service account", account=name_of(account), namespace=namespace)
+            for namespace in self.namespaces
+            for account in self.cluster.snapshot.current("v1", "ServiceAccount", namespace)
+        ]
+
+    def people(self) -> list[Persona]:
+        """The personas, and the service accounts that are not personas."""
+        users = {persona.user for persona in self.personas.values()}
+        return [*self.personas.values(), *(account for account in self.accounts() if account.user not in users)]
+
+    @property
+    def expects(self) -> Expectations:
+        """The rules that the tenant's pods are declared to follow; empty if none were declared."""
+        from pytest_k8sha.clusters.spec import Expectations
+
+        return (self.order.expects if self.order else None) or Expectations()
+
+    @property
+    def promises(self) -> frozenset[str]:
+        """The promised isolation, from `rules.tenancy.promises.PROMISES`; all of it if none is specified."""
+
+        return frozenset((self.order.promises if self.order else None) or PROMISES)
+
+    @property
+    def aliases(self) -> frozenset[str]:
+        """Further names by which objects of the cluster refer to the tenant."""
+        return frozenset()
+
+    @property
+    def owned(self) -> bool:
+        """Whether this run created the tenant, so that checks may create objects in it."""
+        return all(self.cluster.guard.owns(namespace) for namespace in self.namespaces)
+
+    @property
+    def admin(self) -> Persona:
+        return self.persona("admin")
+
+    @property
+    def developer(self) -> Persona:
+        return self.persona("developer")
+
+    @property
+    def viewer(self) -> Persona:
+        return self.persona("viewer")
+
+    @property
+    def workload(self) -> Persona:
+        """The service account that the tenant's pods run as."""
+        return self.persona("workload")
+
+    def create_secret(self, value: str, *, name: str = "") -> Object:
+        """Creates a Secret in the tenant's namespace, as the cluster's administrator."""
+        self.cluster.run.secrets.add(value)
+        body = {"metadata": {"name": name or nonce("secret")}, "stringData": {"value": value}}
+        return self.cluster.resource("v1", "Secret").create(body, self.namespace)
+
+
+class TenancyModel(Protocol):
+    """Creates one type of tenant. Stateless: everything about a tenant is in its spec (``order``) and in the cluster.
+
+    A spec first goes through `prepare`, which reads files and sends no request. `create` and `describe` receive the
+    result.
+    """
+
+    name: str
+    options: type[BaseModel]
+    """The model-specific keys that a tenant in a fleet file may set, with their defaults."""
+    promises: frozenset[str]
+    """Values from `PROMISES`."""
+    argument: str
+    """The key that the argument in ``tenants=MODEL:ARGUMENT`` sets."""
+
+    @property
+    def default(self) -> str:
+        """The default for that argument; empty if there is none."""
+
+    several: int
+    """The number of tenants that ``tenants=MODEL`` requests."""
+
+    def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+        """Returns the requested tenants, with name, namespaces, personas and promises filled in. Raises `FileProblems`
+        with every error in every file, and `UsageError` for an invalid spec."""
+
+    def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        """Creates the tenant with its namespaces and users, and returns when pods can run there. A model for existing
+        tenants verifies that the tenant exists and that each persona can be used.
+
+        Raises `UsageError`, without changing anything, if an object exists and is not from this run; `ApiError` if the
+        cluster rejects a request; and `EnvironmentFailure` if it lacks a capability.
+        """
+
+    def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
+        """Returns the tenant that a spec describes. Sends no request."""
+
+    def delete(self, tenant: Tenant) -> None:
+        """Starts deleting the tenant and everything that belongs to it, without waiting."""

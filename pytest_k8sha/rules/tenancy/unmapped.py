@@ -1,0 +1,80 @@
+"""Reports the namespaces that no mapping file lists. No check treats them as a tenant's."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.rules.tenancy import mapping, proposal
+from pytest_k8sha.rules.tenancy.models.existing import ExistingModel, ExistingOptions
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.spec import TenantOrder
+
+SHOWN = 10
+
+
+def proposed(cluster: Cluster) -> tuple[list[TenantOrder], str]:
+    """Returns the proposed tenants of a cluster that has no mapping, and a note on how they were found. Raises
+    `NotEvaluated` if there are no tenants, and `RequestError`."""
+    tenants = [mapping.Mapped.model_validate(tenant.as_dict()) for tenant in proposal.read(cluster).tenants]
+    if not tenants:
+        raise NotEvaluated("all namespaces belong to the platform", remedy="pass a mapping: tenants=existing:FILE")
+    names = ", ".join(tenant.name for tenant in tenants[:SHOWN]) + (", …" if tenants[SHOWN:] else "")
+    command = commands.command("k8sha tenants find --cluster {}", _order(cluster))
+    note = (
+        f"cluster {cluster.name} has no mapping, so its tenants were inferred ({names}). To correct them, run "
+        f"`{command} > tenants.yaml`, edit the file, and add "
+        "tenants=existing:tenants.yaml to --cluster"
+    )
+    return [mapping.order_of(tenant) for tenant in tenants], note
+
+
+def _mapping_files(orders: Sequence[TenantOrder]) -> list[Path]:
+    entire = (order for order in orders if order.model == ExistingModel.name and not order.name)
+    return [path for order in entire if (path := ExistingOptions.model_validate(order.keys).mapping)]
+
+
+def platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
+    """Returns a test for the namespaces that the mapping files list under ``platform``. Raises `FileProblems`."""
+    files = [mapping.read_file(path) for path in _mapping_files(orders)]
+    return lambda namespace: any(file.is_platform(namespace) for file in files)
+
+
+def _order(cluster: Cluster) -> str:
+    """Returns the value of ``--cluster`` for an existing cluster. A comma in a name would begin another key."""
+    state = cluster.state
+    name, file = state.context, state.kubeconfig
+    if state.provider == "twin":
+        source = state.details.get("source_facts", {})
+        name, file = source.get("source_context", "CONTEXT"), source.get("source_kubeconfig", "")
+    name, file = "CONTEXT" if "," in name else name, "FILE" if "," in file else file
+    context = f":{name}" if name else ""
+    kubeconfig = f",kubeconfig={file}" if file else ""
+    return f"{cluster.name}=context{context}{kubeconfig}"
+
+
+def notes(cluster: Cluster, orders: Sequence[TenantOrder]) -> list[str]:
+    """Returns a note about the namespaces listed neither under a tenant nor under ``platform``, if an entire mapping
+    file is used. A read error is returned as a note instead of raised."""
+    paths = _mapping_files(orders)
+    if not paths:
+        return []
+    used = ", ".join(str(path) for path in paths)
+    try:
+        mapped = mapping.merged(mapping.read_file(path) for path in paths)
+        missed = [entry.namespace for entry in proposal.read(cluster).missed(mapped)]
+    except K8shaError as error:
+        return [f"cluster {cluster.name}: cannot determine which namespaces {used} omits: {error}"]
+    named = {name for order in orders for name in order.namespaces or [order.name]}
+    missed = [name for name in missed if name not in named]
+    if not missed:
+        return []
+    names = ", ".join(missed[:SHOWN]) + (f" and {len(missed) - SHOWN} more" if len(missed) > SHOWN else "")
+    text = f"cluster {cluster.name}: no tenant of {used} has the namespaces {names}, so the tenancy checks skip them"
+    return [f"{text}; `k8sha tenants find --mapping FILE` shows where they belong"]

@@ -1,0 +1,43 @@
+"""Finds who may write objects in each namespace of a tenant. Admission can depend on the user and the namespace."""
+
+from __future__ import annotations
+
+import copy
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+
+
+def each_namespace(tenants: Iterable[Tenant]) -> Iterator[Tenant]:
+    """Lists each tenant once per namespace, with that namespace as its default."""
+    for tenant in tenants:
+        for namespace in tenant.namespaces:
+            scoped = copy.copy(tenant)
+            scoped.namespaces = (namespace, *(other for other in tenant.namespaces if other != namespace))
+            yield scoped
+
+
+def authors(tenant: Tenant, resource: str, group: str = "", verb: str = "create") -> list[tuple[str, Client]]:
+    """Returns every persona, including service accounts, that may write such objects in the tenant's first namespace.
+    If none may, the administrator represents the controllers that write them."""
+    writers = [
+        (str(person), person.client)
+        for person in tenant.people()
+        if person.may(verb, group=group, resource=resource, namespace=tenant.namespace)[0]
+    ]
+    return writers or [("the administrator", tenant.cluster.client)]
+
+
+def writer(tenant: Tenant, resource: str, group: str = "") -> tuple[Persona | None, bool]:
+    """Returns a persona that may create such objects in the tenant's first namespace, and True. Otherwise returns a
+    persona that may update existing ones, or None, and False."""
+    people = tenant.people()
+    for verb in ("create", "patch", "update"):
+        for person in people:
+            if person.may(verb, group=group, resource=resource, namespace=tenant.namespace)[0]:
+                return person, verb == "create"
+    return None, False

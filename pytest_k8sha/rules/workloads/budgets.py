@@ -1,0 +1,243 @@
+"""Rules for PodDisruptionBudgets: each pod has exactly one, and it allows a drain."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import operators, remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads.budget_arithmetic import bound, counts, desired_healthy, selected_replicas
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
+from pytest_k8sha.rules.workloads.model import RuleResult, require, subject
+from pytest_k8sha.rules.workloads.objects import owner_of
+from pytest_k8sha.rules.workloads.results import report
+from pytest_k8sha.rules.workloads.updates import rollout
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+__all__ = ["bound", "coverage", "desired_healthy", "rollout", "satisfiable", "scaled", "selected_replicas"]
+
+_ONE_BUDGET = "exactly one PodDisruptionBudget matches the pods of a workload"
+_LISTED = 5
+"""The maximum number of objects that a message lists."""
+
+
+@check(
+    "AVL-PDB-001",
+    "Exactly one PodDisruptionBudget selects the pods of each workload with several replicas",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Without a PodDisruptionBudget a drain may evict all replicas at once; with two, the API server rejects "
+        "every eviction."
+    ),
+    remedy=("Create one PodDisruptionBudget with maxUnavailable: 1 for each workload of two or more replicas."),
+    controls=REDUNDANCY,
+)
+def check_coverage(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, coverage(inventory), fix_coverage))
+
+
+def coverage(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each workload of two or more replicas has a PodDisruptionBudget, and no pod has two: the eviction API then
+    answers 500 (``EvictionREST.Create``). Pods in different roles may have different budgets."""
+    for workload in inventory.scalable:
+        budgets, pods = inventory.budgets_of(workload), inventory.pods_of(workload)
+        of_pods = [inventory.budgets_of_pod(pod) for pod in pods]
+        overlapping = max(of_pods, key=len, default=budgets)
+        if len(overlapping) > 1:
+            yield _overlap(workload, overlapping)
+        elif budgets:
+            covered = sum(map(bool, of_pods))
+            some = f", for {covered} of its {len(pods)} pods" if covered < len(pods) else ""
+            yield RuleResult(str(workload), ok=True, seen=f"PodDisruptionBudget {_names(budgets)}{some}")
+        elif inventory.wanted(workload) < 2:
+            reason = "one replica: a budget could only block every drain (see AVL-WRK-001)"
+            yield RuleResult(str(workload), None, reason)
+        else:
+            yield _uncovered(inventory, workload)
+    yield from unmanaged_pods.left_out(inventory)
+
+
+def _names(budgets: list[Object]) -> str:
+    return ", ".join(budget["metadata"]["name"] for budget in budgets[:_LISTED]) + (", …" if budgets[_LISTED:] else "")
+
+
+def _overlap(workload: Workload, budgets: list[Object]) -> RuleResult:
+    names, generated = _names(budgets), [budget for budget in budgets if owner_of(budget)]
+    keep = f"; keep {_names(generated)}, which an operator would create again" if len(generated) == 1 else ""
+    return RuleResult(
+        str(workload),
+        ok=False,
+        seen=f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500",
+        rule=_ONE_BUDGET,
+        remedy=f"delete all but one of {names}, or make their spec.selector disjoint{keep}",
+        code="overlapping-budgets",
+    )
+
+
+def _uncovered(inventory: Inventory, workload: Workload) -> RuleResult:
+    other_budgets = inventory.indexes.budgets[workload.namespace]
+    unrelated = [
+        f"{b['metadata']['name']} (selects {text(b.get('spec', {}).get('selector'))})" for b in other_budgets[:_LISTED]
+    ]
+    near = f"; the budgets of the namespace select other pods: {', '.join(unrelated)}" if unrelated else ""
+    # The disruption controller cannot evaluate maxUnavailable for pods whose owner has no scale subresource.
+    limit = f"minAvailable: {inventory.wanted(workload) - 1}" if workload.derived else "maxUnavailable: 1"
+    selector = text({"matchLabels": workload.labels})
+    remedy = f"add a PodDisruptionBudget whose spec.selector matches {selector}, with spec.{limit}"
+    if operator := workload.operator:
+        remedy = f"enable the PodDisruptionBudget of {operator['kind']} {operator['name']}; if it has none, {remedy}"
+    return RuleResult(
+        str(workload),
+        ok=False,
+        seen=f"no PodDisruptionBudget matches its pods{near}" + (", …" if other_budgets[_LISTED:] else ""),
+        rule=_ONE_BUDGET,
+        remedy=remedy,
+        cause="no PodDisruptionBudget matches its pods",
+        code="missing-budget",
+    )
+
+
+@check(
+    "AVL-PDB-002",
+    "Every PodDisruptionBudget allows one eviction and keeps one pod",
+    severity="high",
+    impact="observe",
+    why="A budget that allows no eviction blocks every drain, and with it every upgrade and repair of nodes.",
+    remedy="Set maxUnavailable: 1, and run more replicas than must stay available.",
+    controls=REDUNDANCY,
+)
+def check_satisfiable(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, satisfiable(inventory), fix_budget))
+
+
+def satisfiable(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each budget allows at least one eviction, and keeps at least one pod. Raises `NotEvaluated` without a budget."""
+    require(inventory.budgets, "PodDisruptionBudget")
+    unmanaged: dict[str, dict[str, None]] = {}
+    for name, pods in unmanaged_pods.groups(inventory).items():
+        for budget in (budget for pod in pods for budget in inventory.budgets_of_pod(pod)):
+            unmanaged.setdefault(subject(budget), {})[name] = None
+    for budget in inventory.budgets:
+        matched = inventory.selected_by(budget)
+        names = ", ".join([str(workload) for workload in matched] or [*unmanaged.get(subject(budget), {})])
+        if names and (reason := _uncountable(inventory, budget, matched)):
+            yield _sync_failed(budget, names, reason)
+        elif matched:
+            yield _of_workloads(inventory, budget, names)
+        elif names:
+            yield _counted(budget, names)
+        else:
+            yield RuleResult(subject(budget), None, "it matches the pods of no workload (see AVL-SEL-001)")
+
+
+def drain_handling(inventory: Inventory, budget: Object) -> str:
+    """How the operator that owns a budget moves the pods whose eviction it blocks; empty if that is not known, or if
+    there is no second replica that could take over."""
+    redundant = sum(workload.replicas for workload in inventory.selected_by(budget)) > 1
+    return operators.drain_handling(owner_of(budget)) if redundant else ""
+
+
+def _of_workloads(inventory: Inventory, budget: Object, names: str) -> RuleResult:
+    workloads, (selected, stay) = inventory.selected_by(budget), counts(inventory, budget)
+    result = _satisfiable(budget, names, selected, stay)
+    if any(workload.derived for workload in workloads):  # maxUnavailable needs an owner with a scale subresource
+        result = replace(result, remedy=remedies.for_object(budget, f"set spec.minAvailable: {max(1, selected - 1)}"))
+    if selected > stay:
+        return result
+    if handling := drain_handling(inventory, budget):
+        return RuleResult(result.subject, None, f"{result.seen} by eviction alone; {handling}")
+    total, owner = sum(map(inventory.wanted, workloads)), owner_of(budget)
+    if total == 1:
+        remedy = remedies.for_workload(workloads[0], "set spec.replicas: 2 or more")
+        return (
+            replace(result, remedy=f"{remedy}; or remove the budget, and accept an outage at each drain")
+            if workloads[0].operator
+            else result
+        )
+    if owner and (selected < total or any(workload.derived for workload in workloads)):
+        reason = f"{result.seen}, unless the operator of {owner.get('kind')} {owner.get('name')} moves the pod first"
+        return RuleResult(result.subject, None, reason, open=True)
+    if selected < total:
+        remedy = (
+            f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
+            "change this budget (do not add a second one) to select all replicas, with spec.maxUnavailable: 1"
+        )
+        return replace(result, remedy=remedy)
+    return result
+
+
+def _satisfiable(budget: Object, names: str, expected: int, stay: int) -> RuleResult:
+    allowed = expected - stay
+    observation = f"{bound(budget)} of {expected} replicas ({names}) allows {max(0, allowed)} to be evicted"
+    if allowed < 1:
+        remedy = (
+            "set spec.maxUnavailable: 1 instead, and run more replicas than must stay available"
+            if expected > 1
+            else "run at least 2 replicas (spec.replicas), and set spec.maxUnavailable: 1"
+        )
+    else:
+        remedy = "set spec.maxUnavailable: 1, or spec.minAvailable to the number of replicas that the service needs"
+    return RuleResult(
+        subject(budget),
+        ok=allowed >= 1 and (stay >= 1 or expected == 1),
+        seen=observation + ("; no drain can finish" if allowed < 1 else "; it protects nothing" if stay < 1 else ""),
+        rule="a budget allows at least one eviction and keeps at least one pod",
+        remedy=remedies.for_object(budget, remedy),
+        field=f"spec.{bound(budget).partition(':')[0]}" if ":" in bound(budget) else "spec",
+        code="blocks-eviction" if allowed < 1 else "protects-no-pod",
+    )
+
+
+def _uncountable(inventory: Inventory, budget: Object, matched: list[Workload]) -> str:
+    """Why the disruption controller cannot count the pods of a budget; empty if it can. A selector that also matches
+    the pods of a Job does this whenever one exists, so it is reported without the budget's status."""
+    spec, namespace = budget.get("spec") or {}, budget["metadata"].get("namespace", "")
+    if matched and (spec.get("maxUnavailable") is not None or isinstance(spec.get("minAvailable"), str)):
+        owners = map(owner_of, inventory.indexes.pod_labels(namespace).select(spec.get("selector")))
+        if job := next((owner for owner in owners if owner.get("kind") == "Job"), None):
+            return f"it also selects the pods of Job {job['name']}, which has no scale subresource"
+    conditions = (budget.get("status") or {}).get("conditions") or []
+    message = next((str(c.get("message", "")) for c in conditions if c.get("reason") == "SyncFailed"), "")
+    transient = matched and all(workload.builtin for workload in matched) and "scale subresource" not in message
+    return "" if transient else message
+
+
+def _sync_failed(budget: Object, names: str, reason: str) -> RuleResult:
+    remedy = "set spec.minAvailable to an integer: any other setting needs a controller with a scale subresource"
+    if "job" in reason.lower():
+        remedy = "exclude the pods of Jobs from spec.selector, or give them other labels"
+    return replace(
+        _satisfiable(budget, names, 0, 0),
+        seen=f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: "
+        f"{redact_text(reason)}",
+        remedy=remedies.for_object(budget, remedy),
+        code="sync-failed",
+    )
+
+
+def _counted(budget: Object, names: str) -> RuleResult:
+    """Evaluates a budget whose pods belong to no workload, using the status that the disruption controller reports."""
+    status = budget.get("status") or {}
+    expected, stay = (int(status.get(name) or 0) for name in ("expectedPods", "desiredHealthy"))
+    if not expected:
+        return RuleResult(subject(budget), None, f"the disruption controller counts no pod of {names}", open=True)
+    result, owner = _satisfiable(budget, names, expected, stay), owner_of(budget)
+    if not result.ok and owner:
+        reason = (
+            f"{result.seen}; {owner.get('kind')} {owner.get('name')} created it, and may move its pod before a drain"
+        )
+        return replace(result, ok=None, seen=reason)
+    return result

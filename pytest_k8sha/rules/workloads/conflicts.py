@@ -1,0 +1,164 @@
+"""Rules for dangling and conflicting objects: Ingress backends, overlapping selectors and paused rollouts."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core import commands
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import custom_kinds, remedies
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.results import code_of, report, require
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
+
+
+def ingress_backends(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each Ingress refers to Services and ports that exist. Raises `NotEvaluated` if there is no Ingress."""
+    require(inventory.ingresses, "Ingress")
+    services = {(s["metadata"].get("namespace"), s["metadata"]["name"]): s for s in inventory.services}
+    for ingress in inventory.ingresses:
+        namespace = ingress["metadata"].get("namespace")
+        names: set[str] = set()
+        problems: dict[str, str] = {}
+        codes: set[str] = set()
+        for field, backend in _backends(ingress["spec"]):
+            names.add(backend["name"])
+            if problem := _backend_problem(services.get((namespace, backend["name"])), backend):
+                problems.setdefault(problem, field)
+                codes.add(_backend_code(backend, exists=(namespace, backend["name"]) in services))
+        yield RuleResult(
+            subject(ingress),
+            ok=not problems,
+            seen="; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}",
+            rule="an Ingress routes to Services and ports that exist",
+            remedy="name a Service of the Ingress's namespace in the backend, with one of its spec.ports",
+            field=next(iter(problems.values()), ""),
+            code=",".join(sorted(codes)),
+        )
+
+
+def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
+    """Returns the Service backends of a spec with their field paths. Resource backends are left to the controller."""
+    backends = {"spec.defaultBackend": spec.get("defaultBackend") or {}}
+    for number, rule in enumerate(spec.get("rules") or []):
+        for index, path in enumerate((rule.get("http") or {}).get("paths") or []):
+            backends[f"spec.rules[{number}].http.paths[{index}].backend"] = path.get("backend") or {}
+    for field, backend in backends.items():
+        if backend.get("service"):
+            yield f"{field}.service", backend["service"]
+
+
+def _backend_code(backend: Object, *, exists: bool) -> str:
+    if not exists:
+        return f"missing-backend:{backend['name']}"
+    return f"missing-backend-port:{backend['name']}:{backend['port'].get('name') or backend['port'].get('number')}"
+
+
+def _backend_problem(service: Object | None, backend: Object) -> str:
+    name, port = backend["name"], backend.get("port") or {}
+    if port.get("name") == "use-annotation":  # an action of the AWS Load Balancer Controller, such as a redirect
+        return ""
+    if service is None:
+        return f"its backend Service {name} does not exist, so requests fail with HTTP 503"
+    if service["spec"].get("type") == "ExternalName" and port.get("number"):
+        return ""  # the port is the external host's
+    expected = port.get("name") or port.get("number")
+    actual = [{p.get("name"), p.get("port")} for p in service["spec"].get("ports") or []]
+    if expected is None or any(expected in names for names in actual):
+        return ""
+    return f"its backend Service {name} has no port {expected}"
+
+
+@check(
+    "AVL-SEL-003",
+    "No two workloads of a namespace select the same pods",
+    severity="high",
+    impact="observe",
+    why=("The Service of one workload sends traffic to the pods of the other, and budgets and autoscalers count both."),
+    remedy=(
+        "Give the pods of each workload a label of their own, and select by it. A selector is immutable: create the "
+        "workload under a new name, and delete the old one when the new pods are ready."
+    ),
+    controls=REDUNDANCY,
+)
+def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
+    report(judge, shared_selectors(inventory))
+
+
+@remedies.for_any_kind
+def shared_selectors(inventory: Inventory) -> Iterator[RuleResult]:
+    """No workload selects the pods of another one in its namespace."""
+    overlaps: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    for workload in inventory.workloads:
+        selected = inventory.indexes.template_labels(workload.namespace).select(workload.spec.get("selector"))
+        for other in () if workload.derived else selected:
+            if other is not workload:
+                overlaps[str(workload)][str(other)] = overlaps[str(other)][str(workload)] = None
+    for workload in inventory.workloads:
+        overlapping = list(overlaps[str(workload)])
+        if workload.derived and not overlapping:
+            yield RuleResult(str(workload), None, "it declares no selector")
+            continue
+        selector = text(workload.spec.get("selector"))
+        yield RuleResult(
+            str(workload),
+            ok=not overlapping,
+            seen=f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
+            if overlapping
+            else f"selects {selector}",
+            rule="each workload has pods that no other workload selects",
+            remedy=(
+                "give the pods of one of them a label of their own, in spec.selector and spec.template; a selector "
+                "is immutable, so create that workload under a new name and delete the old one when the new pods are "
+                "ready (a renamed StatefulSet gets new, empty claims)"
+            ),
+            field="spec.selector",
+            code=code_of("overlapping-selectors", overlapping),
+        )
+
+
+@check(
+    "AVL-WRK-007",
+    "No rollout is paused between two versions",
+    severity="medium",
+    impact="observe",
+    why="Users reach either of two versions at random, and later changes to the Deployment are not rolled out.",
+    remedy="Resume the rollout, or undo it.",
+    controls=REDUNDANCY,
+)
+def check_paused_rollouts(inventory: Inventory, judge: Judge) -> None:
+    report(judge, paused_rollouts(inventory))
+
+
+def paused_rollouts(inventory: Inventory) -> Iterator[RuleResult]:
+    """No Deployment, and no workload of a registered kind, is paused between two versions."""
+    for workload in inventory.workloads:
+        if custom := custom_kinds.of(workload):
+            yield custom.check_paused(workload)
+        if workload.kind != "Deployment":
+            continue
+        updated = int((workload.obj.get("status") or {}).get("updatedReplicas") or 0)
+        paused = bool(workload.spec.get("paused"))
+        yield RuleResult(
+            str(workload),
+            ok=not paused or updated >= workload.replicas,
+            seen=f"it is paused: {updated} of {workload.replicas} replicas have the new version"
+            if paused
+            else f"{updated} of {workload.replicas} replicas are up to date",
+            rule="a rollout that has started runs to completion",
+            remedy=(
+                "review the changes to its template since the pause, which roll out at once; then run `"
+                + commands.command("kubectl -n {} rollout resume deployment/{}", workload.namespace, workload.name)
+                + "`"
+            ),
+            field="spec.paused",
+            code="rollout-paused",
+        )

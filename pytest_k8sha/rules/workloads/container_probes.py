@@ -1,0 +1,193 @@
+"""Rules for readiness, liveness and startup probes."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads.container_fields import (
+    describe_handler,
+    field_path,
+    handlers_of,
+    injected_containers,
+    injector_remedy,
+    is_placeholder,
+    skip_placeholder,
+)
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.fixes import rollouts
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, RuleResult
+from pytest_k8sha.rules.workloads.results import code_of, report
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
+_IDENTICAL = "liveness-equals-readiness"
+
+TIME_TO_START = 30
+"""Seconds that a container needs to start before its liveness probe may restart it. The probe's defaults allow this."""
+
+
+def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder: Object) -> RuleResult:
+    """The gateway of a mesh has no liveness probe by design: its agent exits when the proxy does."""
+    container = next(
+        (c for c in injected_containers(inventory, workload) if c["name"] == placeholder["name"]), placeholder
+    )
+    if is_placeholder(container):
+        return skip_placeholder(workload, container)
+    ready = bool(container.get("readinessProbe"))
+    return RuleResult(
+        f"{workload} container {container.get('name')}",
+        ok=ready,
+        seen="its pods get a readinessProbe by injection" if ready else "no readinessProbe",
+        remedy=injector_remedy(container, "enable the readinessProbe"),
+        code="missing-probe:readinessProbe",
+    )
+
+
+@check(
+    "AVL-PRB-001",
+    "The container that serves requests has a readiness and a liveness probe, and time to start",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Without a readiness probe a broken pod gets requests and a rollout continues; without a liveness probe a "
+        "stuck process is never restarted."
+    ),
+    remedy=(
+        "Add the probes to the container that serves requests, not to its sidecar. A container that starts slowly "
+        "needs a startupProbe first, or the liveness probe restarts it in a loop."
+    ),
+    controls=REDUNDANCY,
+)
+def check_probes(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, probes(inventory), _fix))
+
+
+@remedies.for_any_kind
+def probes(inventory: Inventory) -> Iterator[RuleResult]:
+    """The container that serves requests has a readiness and a liveness probe of its own, and a startup probe where the
+    liveness probe would kill a slow start."""
+    for workload in inventory.workloads:
+        if not inventory.gets_requests(workload):
+            yield RuleResult(str(workload), None, "no Service selects it and it declares no port, except for metrics")
+            continue
+        if inventory.is_single_worker(workload):
+            yield RuleResult(str(workload), None, SINGLE_WORKER)
+            continue
+        serving = inventory.serving(workload)
+        helpers = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
+        for container in serving:
+            if is_placeholder(container):
+                yield _check_injected_probe(inventory, workload, container)
+                continue
+            absent = [name for name in PROBES if not container.get(name)]
+            live = container.get("livenessProbe")
+            if not live or int(live.get("initialDelaySeconds") or 0) + _failure_seconds(live) >= TIME_TO_START:
+                absent = [name for name in absent if name != "startupProbe"]
+            elsewhere = [c.get("name", "") for c in helpers if any(c.get(name) for name in absent)]
+            hint = f"; a probe of the sidecar {', '.join(elsewhere)} does not cover it" if elsewhere else ""
+            yield RuleResult(
+                f"{workload} container {container.get('name')}",
+                ok=not absent,
+                seen=f"no {', no '.join(absent)}{hint}" if absent else "it is probed, and has time to start",
+                rule="the container that serves has a readiness and a liveness probe, and a startup probe where the "
+                f"liveness probe kills it within {TIME_TO_START} s",
+                remedy="add " + ", ".join(field_path(workload, container, name) for name in absent) if absent else "",
+                field=field_path(workload, container, *absent[:1]),
+                code=code_of("missing-probe", absent),
+            )
+    yield from unmanaged_pods.unjudged(inventory)
+
+
+@check(
+    "AVL-PRB-002",
+    "The liveness probe does not restart a container that the readiness probe would only take out of service",
+    severity="high",
+    impact="observe",
+    why="When both probes check the same thing, one slow dependency restarts all replicas at once.",
+    remedy="Let the liveness probe check the process alone, or let it fail later than the readiness probe.",
+    controls=REDUNDANCY,
+)
+def check_distinct_probes(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, distinct_probes(inventory), _fix))
+
+
+@remedies.for_any_kind
+def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
+    """The liveness probe does not restart a container that the readiness probe would only take out of service.
+
+    The two probes may be identical if the liveness probe fails later, as the Kubernetes documentation recommends, or if
+    they only open a TCP connection, which the kernel accepts however slow a dependency is. Workloads that receive no
+    requests are skipped.
+    """
+    for workload in inventory.workloads:
+        if not inventory.gets_requests(workload):
+            yield RuleResult(str(workload), None, "it gets no requests")
+            continue
+        for container in [*workload.containers, *workload.sidecars]:
+            ready, live = container.get("readinessProbe"), container.get("livenessProbe")
+            name = f"{workload} container {container.get('name')}"
+            if not ready or not live:
+                yield RuleResult(name, None, "it does not have both probes (see AVL-PRB-001)")
+                continue
+            ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
+            identical = handlers_of(ready, ports) == handlers_of(live, ports)
+            seconds = {"readiness": _failure_seconds(ready), "liveness": _failure_seconds(live)}
+            yield RuleResult(
+                name,
+                ok=not identical or live.get("tcpSocket") is not None or seconds["liveness"] > seconds["readiness"],
+                seen=(
+                    f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
+                    f"liveness fails after {seconds['liveness']} s, "
+                    f"readiness after {seconds['readiness']} s"
+                    if identical
+                    else f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
+                ),
+                rule="a pod that is not ready for a while is taken out of service, not killed",
+                remedy=f"let {field_path(workload, container, 'livenessProbe')} "
+                "check only the process itself, "
+                "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's",
+                field=field_path(workload, container, "livenessProbe"),
+                code=_IDENTICAL,
+            )
+    yield from unmanaged_pods.unjudged(inventory)
+
+
+def _failure_seconds(probe: Mapping[str, Any]) -> int:
+    """Returns how long a probe must fail before the kubelet acts. The default is 3 periods of 10 s."""
+    return int(probe.get("failureThreshold") or 3) * int(probe.get("periodSeconds") or 10)
+
+
+def _fix(planner: Planner, result: RuleResult) -> Fix | None:
+    """Only delays restarts. What a missing readiness or liveness probe should check is a decision."""
+    workload = planner.workload(result) if result.code in {"missing-probe:startupProbe", _IDENTICAL} else None
+    container = rollouts.container_of(workload, result) if workload else None
+    if workload is None or container is None or not rollouts.is_safe(planner, workload):
+        return None
+    live, name = container["livenessProbe"], f"container {container['name']} of {workload}"
+    if result.code == _IDENTICAL:
+        seconds = max(TIME_TO_START, 3 * _failure_seconds(container["readinessProbe"]))
+        fields: Object = {"livenessProbe": {"failureThreshold": math.ceil(seconds / (live.get("periodSeconds") or 10))}}
+        summary = f"Restart {name} only after its liveness probe has failed for {seconds} s"
+    else:
+        request = live.get("httpGet") or {}
+        path = request.get("path", "")
+        if "exec" in live or request.get("httpHeaders") or redact_text(path, "path") != path:
+            return None  # a copy could put a credential into the record
+        handler = {key: live[key] for key in ("httpGet", "tcpSocket", "grpc", "timeoutSeconds") if key in live}
+        fields = {"startupProbe": {**handler, "periodSeconds": 5, "failureThreshold": 60}}
+        summary = f"Give {name} 5 minutes to start before its liveness probe begins"
+    change = changes.patch(workload.obj, rollouts.container_patch(workload, container, fields))
+    return Fix(f"{summary}; {rollouts.side_effect(workload)}.", (change,))

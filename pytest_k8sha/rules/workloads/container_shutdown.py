@@ -1,0 +1,205 @@
+"""The rule for graceful shutdown: preStop hooks, shutdown delays and the termination grace period."""
+
+from __future__ import annotations
+
+import math
+import re
+from dataclasses import dataclass
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads.container_fields import (
+    describe_handler,
+    field_path,
+    is_placeholder,
+)
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.fixes import rollouts
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.model import RuleResult
+from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.results import report
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+DEFAULT_GRACE = 30
+"""The default of ``terminationGracePeriodSeconds``."""
+SLEEP = 10
+"""Seconds of the preStop hook that a fix adds."""
+SLEEP_SINCE = 30
+"""The minor version of Kubernetes in which the sleep action is enabled by default. An exec hook needs a binary that
+the image may not have."""
+
+
+@dataclass(frozen=True)
+class GracefulShutdown:
+    """How a program keeps serving while its pod terminates. Regular expressions must have no capturing groups."""
+
+    program: str
+    drain_command: str = ""
+    """The prefix of a preStop command that shuts the program down gracefully."""
+    sleep_command: str = ""
+    """A regular expression for a preStop command that works like ``sleep``, up to its duration."""
+    delay_flag: str = ""
+    """A regular expression for a flag, without ``--``, that sets how long it keeps serving after SIGTERM."""
+    default_delay: Callable[[str], float] | None = None
+    """Returns the seconds for which an image keeps serving without that flag; 0 for the image of another program."""
+
+
+GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("graceful_shutdowns")
+
+
+@cache
+def drain_commands() -> Mapping[str, str]:
+    """Returns the program of each known drain command, by the prefix of the command."""
+    commands = {rule.drain_command: rule.program for rule in GRACEFUL_SHUTDOWNS if rule.drain_command}
+    return commands | {"nats-server -sl=ldm=": "NATS"}  # nats-server, server/signal.go
+
+
+@cache
+def _sleep_pattern() -> re.Pattern[str]:
+    commands = "|".join([r"\bsleep\s+", *filter(None, (rule.sleep_command for rule in GRACEFUL_SHUTDOWNS))])
+    return re.compile(rf"(?:{commands})(\d+(?:\.\d+)?)(s|m)?\b")
+
+
+@cache
+def _delay_pattern() -> re.Pattern[str]:
+    """Matches the known delay flags, and ``--shutdown-delay-duration`` of Kubernetes API servers."""
+    flags = "|".join(["shutdown-delay-duration", *filter(None, (rule.delay_flag for rule in GRACEFUL_SHUTDOWNS))])
+    return re.compile(rf"--(?:{flags})[= ](\d+)(s|m)?(?!\S)", re.IGNORECASE)
+
+
+@check(
+    "AVL-WRK-003",
+    "A pod that serves requests waits before it stops, and then has time to finish them",
+    severity="medium",
+    impact="observe",
+    why="Load balancers remove a terminating pod with a delay, so requests fail during every update and drain.",
+    remedy="Add a preStop sleep of 5 to 15 seconds, and a terminationGracePeriodSeconds well above it.",
+    controls=REDUNDANCY,
+)
+def check_shutdown(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, shutdown(inventory), _fix))
+
+
+@remedies.for_any_kind
+def shutdown(inventory: Inventory) -> Iterator[RuleResult]:
+    """A container that serves requests waits in preStop until load balancers have removed it, and then has time to
+    finish.
+
+    Applies only to workloads that a Service selects, since no other workload receives requests.
+    """
+    for workload in inventory.workloads:
+        if not inventory.fronts_of(workload):
+            yield RuleResult(str(workload), None, "no Service selects it, or only one for its metrics")
+            continue
+        grace = workload.pod.get("terminationGracePeriodSeconds")
+        grace = DEFAULT_GRACE if grace is None else int(grace)
+        # A native sidecar stops after the main containers, so the main containers must wait.
+        serving = [c for c in inventory.serving(workload) if c in workload.containers] or workload.default_containers
+        for container in serving:
+            result = _check_container(workload, container, grace)
+            hook = (container.get("lifecycle") or {}).get("preStop")
+            if not result.ok and not hook and is_placeholder(container):
+                result = RuleResult(result.subject, None, injectors.by_placeholder_image()[container["image"]].shutdown)
+            elif not result.ok and not hook and workload.derived and not custom_kinds.of(workload):
+                result = RuleResult(result.subject, None, "its operator decides how the pods shut down")
+            yield result
+    yield from unmanaged_pods.unjudged(inventory)
+
+
+def _check_container(workload: Workload, container: Object, grace: int) -> RuleResult:
+    name = f"{workload} container {container.get('name')}"
+    rule = "a container that serves waits in preStop until requests stop arriving, and then has time to finish"
+    hook = (container.get("lifecycle") or {}).get("preStop") or {}
+    command = " ".join((hook.get("exec") or {}).get("command") or [])
+    for prefix, program in drain_commands().items():
+        if command.startswith(prefix):
+            return RuleResult(
+                name, ok=True, seen=f"preStop is {describe_handler(hook)}, which stops {program} gracefully"
+            )
+    if not hook and re.search(r"(^|/)coredns[:@]", str(container.get("image"))):
+        return RuleResult(name, None, "CoreDNS delays shutdown with `lameduck` in its Corefile, which is not checked")
+    seconds = pre_stop_seconds(hook) if hook else _shutdown_delay(container)
+    if seconds is None:
+        reason = f"preStop is {describe_handler(hook)}, whose duration is unknown: add a sleep to it"
+        return RuleResult(name, None, reason, open=True)
+    if not seconds:
+        return RuleResult(
+            name,
+            ok=False,
+            seen=f"{'preStop lasts 0 s' if hook else 'no preStop'}: it stops while load balancers still send requests "
+            "to it",
+            rule=rule,
+            remedy=f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
+            "and spec.template.spec.terminationGracePeriodSeconds well above it "
+            "(before Kubernetes 1.30, an exec hook with sleep)",
+            field=field_path(workload, container, "lifecycle", "preStop"),
+            code="missing-prestop",
+        )
+    return RuleResult(
+        name,
+        ok=grace > seconds,
+        seen=f"{'preStop' if hook else 'its shutdown delay'} lasts {seconds:g} s, "
+        f"terminationGracePeriodSeconds is {grace}"
+        + ("" if grace > seconds else ": it is killed before it can finish"),
+        rule=rule,
+        remedy=f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
+        "request takes",
+        field="spec.template.spec.terminationGracePeriodSeconds",
+        code="grace-period-too-short",
+    )
+
+
+def _shutdown_delay(container: Object) -> float:
+    """Returns the seconds for which the program keeps serving after SIGTERM, according to its manifest."""
+    arguments = " ".join(map(str, [*(container.get("command") or []), *(container.get("args") or [])]))
+    if delays := _delay_pattern().findall(arguments):
+        return min(float(number) * (60 if unit == "m" else 1) for number, unit in delays)
+    image = str(container.get("image"))
+    return max((rule.default_delay(image) for rule in GRACEFUL_SHUTDOWNS if rule.default_delay), default=0)
+
+
+def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
+    """Returns the duration of a preStop hook: ``sleep.seconds``, or the ``sleep N`` in its command. None for an HTTP
+    request or any other command, whose duration is unknown."""
+    if hook.get("sleep"):
+        return float(hook["sleep"].get("seconds") or 0)
+    command = " ".join(map(str, (hook.get("exec") or {}).get("command") or []))
+    sleeps = [float(n) * (60 if unit == "m" else 1) for n, unit in _sleep_pattern().findall(command)]
+    return sum(sleeps) if sleeps else None
+
+
+def _fix(planner: Planner, result: RuleResult) -> Fix | None:
+    """The program keeps the time to finish its requests that it has now, or gets the default if it has none."""
+    workload = planner.workload(result)
+    container = rollouts.container_of(workload, result) if workload else None
+    if workload is None or container is None or not rollouts.is_safe(planner, workload):
+        return None
+    current = workload.pod.get("terminationGracePeriodSeconds", DEFAULT_GRACE)
+    # All containers of a pod share the grace period, so each of their fixes sets the same value.
+    hooks = [(value_at(c, "lifecycle.preStop"), c) for c in workload.containers]
+    delay = max((pre_stop_seconds(hook) or 0) if hook else _shutdown_delay(c) for hook, c in hooks)
+    grace = SLEEP + (current if current > delay else math.ceil(delay) + DEFAULT_GRACE)
+    if result.code == "grace-period-too-short":
+        summary = f"Give the pods of {workload} {grace} s to stop"
+        body: Object = {"spec": {"template": {"spec": {"terminationGracePeriodSeconds": grace}}}}
+    else:
+        hook = value_at(container, "lifecycle.preStop") or {}
+        command = " ".join(value_at(hook, "exec.command") or [])
+        if planner.minor_version < SLEEP_SINCE or (command and not re.fullmatch(r"(\S*sh -c )?\S*sleep 0s?", command)):
+            return None
+        summary = f"Let container {container['name']} of {workload} serve for {SLEEP} s more before it stops"
+        fields = {"lifecycle": {"preStop": {**dict.fromkeys(hook), "sleep": {"seconds": SLEEP}}}}
+        body = rollouts.container_patch(workload, container, fields, terminationGracePeriodSeconds=grace)
+    return Fix(f"{summary}; {rollouts.side_effect(workload)}.", (changes.patch(workload.obj, body),))

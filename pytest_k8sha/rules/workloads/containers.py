@@ -1,0 +1,150 @@
+"""Rules for the resources and images of containers. Also exports the rules for probes and shutdown."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
+from pytest_k8sha.rules.workloads.container_fields import (
+    field_path,
+    injected_containers,
+    injector_remedy,
+    is_placeholder,
+    skip_placeholder,
+)
+from pytest_k8sha.rules.workloads.container_probes import distinct_probes, probes
+from pytest_k8sha.rules.workloads.container_shutdown import pre_stop_seconds, shutdown
+from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
+from pytest_k8sha.rules.workloads.model import RuleResult
+from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.workload import long_running
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory
+
+__all__ = ["distinct_probes", "image_tag", "images", "pre_stop_seconds", "probes", "resources", "shutdown"]
+
+
+@check(
+    "AVL-WRK-004",
+    "Every container requests CPU and memory and has a memory limit",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Without requests the scheduler overfills nodes, and the kubelet evicts these pods first when a node runs "
+        "out of memory."
+    ),
+    remedy=(
+        "Set the requests to the measured usage, and a memory limit well above the peak: a container that reaches it "
+        "is OOM-killed."
+    ),
+    controls=CAPACITY,
+)
+def check_resources(inventory: Inventory, judge: Judge) -> None:
+    report(judge, resources(inventory))
+
+
+@remedies.for_any_kind
+def resources(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each container has CPU and memory requests and a memory limit, set on itself, on its pod or by a LimitRange.
+
+    A CPU limit is not required: it throttles the container and adds no protection if all requests are accurate.
+    """
+    needed = (("requests", "cpu"), ("requests", "memory"), ("limits", "memory"))
+    for workload in inventory.workloads:
+        defaults = inventory.defaults(workload.namespace)
+        running = {c.get("name"): c for c in inventory.running_containers(workload)}
+        injected = injected_containers(inventory, workload)
+        for container in [*(c for c in long_running(workload.pod) if not is_placeholder(c)), *injected]:
+            if is_placeholder(container):
+                yield skip_placeholder(workload, container)
+                continue
+            # Admission may have set them in the pods, as vertical autoscaling does.
+            sources = [
+                spec.get("resources") or {}
+                for spec in (container, running.get(container.get("name"), {}), workload.pod)
+            ]
+            absent = [
+                f"{part}.{name}"
+                for part, name in needed
+                if not quantity.parse(_amount(sources[0], part, name) or defaults[part].get(name, 0))
+                and not any(quantity.parse(_amount(source, part, name) or 0) for source in sources[1:])
+            ]
+            remedy = "set " + ", ".join(field_path(workload, container, "resources", part) for part in absent)
+            if container in injected:
+                remedy = injector_remedy(container, f"set {', '.join(absent)}")
+            yield RuleResult(
+                f"{workload} container {container.get('name')}",
+                ok=not absent,
+                seen=f"no {', no '.join(absent)}" if absent else "requests for CPU and memory, a limit for memory",
+                rule="each container requests CPU and memory and has a memory limit",
+                remedy=f"{remedy} from its measured usage; a memory limit must be well above the peak, "
+                "or the container is OOM-killed",
+                field=field_path(workload, container, "resources"),
+                code=code_of("missing-resources", absent),
+            )
+    yield from unmanaged_pods.unjudged(inventory)
+
+
+def _amount(resources: Mapping[str, Any], part: str, name: str) -> Any:
+    # The API server defaults a missing request to the limit.
+    amount = (resources.get(part) or {}).get(name)
+    return amount or ((resources.get("limits") or {}).get(name) if part == "requests" else None)
+
+
+@check(
+    "AVL-WRK-005",
+    "Every image is pinned by a tag other than latest, or by a digest",
+    severity="medium",
+    impact="observe",
+    why=(
+        "With the tag latest, a replaced pod may run a different version from the others, and a rollback "
+        "changes nothing."
+    ),
+    remedy="Pin the image to a version tag or, preferably, a digest.",
+    controls=REDUNDANCY,
+)
+def check_image_tags(inventory: Inventory, judge: Judge) -> None:
+    report(judge, images(inventory))
+
+
+@remedies.for_any_kind
+def images(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each image is pinned by a tag other than ``latest``, or by a digest."""
+    for workload in inventory.workloads:
+        injected = injected_containers(inventory, workload)
+        declared = [*workload.containers, *(workload.pod.get("initContainers") or [])]
+        for container in [*(c for c in declared if not is_placeholder(c)), *injected]:
+            if is_placeholder(container):
+                yield skip_placeholder(workload, container)
+                continue
+            image = str(container.get("image") or "")
+            tag = image_tag(image)
+            observation = (
+                image if tag not in {"", "latest"} else f"{image} ({'no tag means latest' if not tag else 'latest'})"
+            )
+            yield RuleResult(
+                f"{workload} container {container.get('name')}",
+                ok=tag not in {"", "latest"},
+                seen=observation,
+                rule="a pod that is replaced runs the same image as the one before: a fixed tag or a digest",
+                remedy=injector_remedy(container, "name a version of the image")
+                if container in injected
+                else f"name a version in {field_path(workload, container, 'image')}, ideally its digest (@sha256:…)",
+                field=field_path(workload, container, "image"),
+                code="unpinned-image",
+            )
+    yield from unmanaged_pods.unjudged(inventory)
+
+
+def image_tag(image: str) -> str:
+    """Returns the digest of an image reference, or else its tag, or else ``""``. A registry port is not a tag."""
+    name, _, digest = image.partition("@")
+    if digest:
+        return digest
+    return name.rpartition("/")[2].partition(":")[2]

@@ -1,0 +1,115 @@
+"""Attaches fixes to the failed results of a rule, and caches what several fixes need."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from dataclasses import replace
+from functools import cached_property, wraps
+from typing import TYPE_CHECKING, TypeVar
+
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.rules.workloads.objects import subject, value_at
+from pytest_k8sha.rules.workloads.remedies import workload_of
+from pytest_k8sha.rules.workloads.topology import Topology
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult, Workload
+
+T = TypeVar("T")
+
+
+class Planner:
+    """The inventory, and the facts about the cluster that decide whether a fix is safe."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self.inventory = inventory
+        self.topology = Topology(inventory)
+        self._zones: dict[frozenset[str], Counter[str]] = {}
+
+    @cached_property
+    def minor_version(self) -> int:
+        """The minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
+        nodes = (*self.inventory.nodes, *self.inventory.resting)
+        versions = (re.match(r"v1\.(\d+)", str(value_at(node, "status.nodeInfo.kubeletVersion"))) for node in nodes)
+        return min((int(version[1]) if version else 0 for version in versions), default=0)
+
+    def nodes_by_zone(self, workload: Workload) -> Counter[str]:
+        """The ready, schedulable nodes that accept the pods, by zone. ``""`` counts those without a zone."""
+        accepting = self.topology.matching(self.topology.specs(workload)[0])
+        if accepting not in self._zones:
+            zones, names = self.inventory.domains_by_node(ZONE), (n["metadata"]["name"] for n in self.inventory.nodes)
+            self._zones[accepting] = Counter(zones.get(name, "") for name in names if name in accepting)
+        return self._zones[accepting]
+
+    def quotas(self, namespace: str) -> list[Object] | None:
+        """None if the user may not list ResourceQuotas."""
+        quotas = self.inventory.indexes.objects_by_name("", "ResourceQuota", namespace)
+        return None if quotas is None else list(quotas.values())
+
+    def may_create(self, namespace: str, *resources: str) -> bool:
+        """Whether the quotas allow one more object that counts as each of ``resources``."""
+        quotas = self.quotas(namespace)
+        statuses = [quota.get("status") or {} for quota in quotas or ()]
+        return quotas is not None and not any(
+            status["hard"][name] in {"0", (status.get("used") or {}).get(name)}
+            for status in statuses
+            for name in resources
+            if name in (status.get("hard") or {})
+        )
+
+    def workload(self, result: RuleResult) -> Workload | None:
+        """The workload of a result, if users edit it directly. An operator would revert a patch, after a rollout."""
+        workload = workload_of(self.inventory, result)
+        return workload if workload and is_editable(workload) else None
+
+    def object(self, result: RuleResult) -> Object:
+        """The Service, budget or autoscaler of a result."""
+        return self._objects[result.subject]
+
+    @cached_property
+    def _objects(self) -> dict[str, Object]:
+        inventory = self.inventory
+        return {subject(obj): obj for obj in (*inventory.services, *inventory.budgets, *inventory.autoscalers)}
+
+
+def is_editable(workload: Workload) -> bool:
+    return workload.builtin and not (workload.operator or workload.controllers or workload.derived)
+
+
+def per_workload(build: Callable[[Planner, Workload], T]) -> Callable[[Planner, Workload], T]:
+    """Caches a result in the inventory, because several checks report the same cause."""
+
+    @wraps(build)
+    def cached(planner: Planner, workload: Workload) -> T:
+        results, key = planner.inventory.indexes.results, (build, id(workload))
+        if key not in results:
+            results[key] = build(planner, workload), workload
+        result: T = results[key][0]
+        return result
+
+    return cached
+
+
+def with_fixes(
+    inventory: Inventory, results: Iterable[RuleResult], build: Callable[[Planner, RuleResult], Fix | None]
+) -> Iterator[RuleResult]:
+    """Yields the results, each failed one with the fix that ``build`` returns for it."""
+    planner = Planner(inventory)
+    for result in results:
+        try:
+            fix = build(planner, result) if result.ok is False else None
+        except ApiError:  # the finding stands without the objects that would show that its fix is safe
+            fix = None
+        yield replace(result, fix=fix) if fix else result
+
+
+def replacing(old: Object | None, new: Object) -> Object:
+    """Returns the part of a merge patch that turns one mapping into another, with null for each key to remove."""
+    old = old or {}
+    nested = {key: replacing(old.get(key), value) for key, value in new.items() if isinstance(value, dict)}
+    return dict.fromkeys(old) | new | nested

@@ -1,0 +1,131 @@
+"""The fix that adds replicas, with all that several replicas need, and the findings that it resolves."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.workloads import scale_to_zero
+from pytest_k8sha.rules.workloads.budget_arithmetic import desired_healthy
+from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
+from pytest_k8sha.rules.workloads.fixes.planner import is_editable, per_workload
+from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.spread_terms import terms_of
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.fix import Change
+    from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.model import RuleResult, Workload
+
+
+def _may_scale(planner: Planner, workload: Workload) -> bool:
+    """Whether the manifest shows no reason for few replicas, and the cluster has room for more."""
+    inventory, terms = planner.inventory, list(terms_of(workload))
+    if not is_editable(workload) or workload.kind != "Deployment" or inventory.wanted(workload) >= REPLICAS:
+        return False
+    if rollouts.holds_data(workload) or rollouts.is_recreated(workload) or scale_to_zero.scaler_of(workload):
+        return False
+    scaler = inventory.indexes.autoscaler_of(workload)
+    if scaler and (scale_to_zero.source_of(scaler) or scale_to_zero.reaches_zero(inventory.indexes, scaler)):
+        return False
+    if scaler and scaler["spec"]["maxReplicas"] <= REPLICAS:
+        return False
+    # A worker may do its work twice, unless it was written for several pods. With a port it would also need probes.
+    expects_peers = scaler or any(term.selects_self for term in terms)
+    if inventory.is_single_worker(workload) and (inventory.gets_requests(workload) or not expects_peers):
+        return False
+    zones = planner.nodes_by_zone(workload)
+    domains = {HOST: zones.total(), ZONE: len(zones)}
+    if any(term.hard and not term.is_constraint and domains.get(term.key, 0) <= REPLICAS for term in terms):
+        return False
+    added = max(0, REPLICAS - workload.replicas)
+    return rollouts.can_replace_pods(planner, workload) and rollouts.has_room(planner, workload, added)
+
+
+def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] | None:
+    """None if the workload cannot get a budget that suits `REPLICAS` replicas."""
+    inventory, budgets = planner.inventory, planner.inventory.budgets_of(workload)
+    if not budgets:
+        if inventory.wanted(workload) > 1:
+            return ()  # the missing budget is a finding with its own fix
+        cover = disruption_budgets.cover(planner, workload)
+        return cover.changes if cover else None
+    if disruption_budgets.sole_workload(inventory, budgets[0]) is None:
+        return None
+    # With minAvailable: 2, the loss of one of only two nodes or zones would leave too few.
+    zones = planner.nodes_by_zone(workload)
+    is_minimum = value_at(budgets[0], "spec.minAvailable") is not None
+    most = 1 if is_minimum and 2 in {len(zones), zones.total()} else REPLICAS - 1
+    return () if 1 <= desired_healthy(budgets[0], REPLICAS) <= most else (disruption_budgets.limit(budgets[0]),)
+
+
+@per_workload
+def scale_up(planner: Planner, workload: Workload) -> Fix | None:
+    """Goes to `REPLICAS` at once, since two replicas are a finding too."""
+    if not _may_scale(planner, workload):
+        return None
+    spread, budget = spreading.plan(planner, workload), _budget_changes(planner, workload)
+    is_single = planner.inventory.wanted(workload) == 1
+    required = {HOST, ZONE} if planner.topology.zoned else {HOST}
+    if spread is None or budget is None or (is_single and {*spread.keys} != required):
+        return None
+    spec = spread.patch(workload) if is_single or any(term.hard for term in terms_of(workload)) else {}
+    effects = [f"spread over {spread}"] * bool(spec) + ["with a PodDisruptionBudget that allows one eviction"] * len(
+        budget
+    )
+    rollout = f"; {rollouts.side_effect(workload)}" if spec else ""
+    stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
+    if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:
+        spec = {"strategy": rollouts.surge_strategy(workload), **spec}
+    if scaler := planner.inventory.indexes.autoscaler_of(workload):
+        template = [changes.patch(workload.obj, {"spec": spec}, "merge")] if spec else []
+        scaling = [*template, changes.patch(scaler, {"spec": {"minReplicas": REPLICAS}}, "merge")]
+    else:
+        scaling = [changes.patch(workload.obj, {"spec": {"replicas": REPLICAS, **spec}}, "merge")]
+    count = f"Run {'at least ' if scaler else ''}{REPLICAS} replicas of {workload}"
+    condition = ", if its pods keep no state of their own" if is_single and not scaler else ""
+    return Fix(f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget))
+
+
+def fix(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-WRK-001 and AVL-WRK-002."""
+    workload = planner.workload(result)
+    return scale_up(planner, workload) if workload else None
+
+
+def fix_autoscaler(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-HPA-001. The target, the maximum and the requests are decisions."""
+    if result.code != "autoscaler:min-replicas-too-low":
+        return None
+    scaler = planner.object(result)
+    target, namespace = scaler["spec"]["scaleTargetRef"], scaler["metadata"]["namespace"]
+    workload = planner.inventory.indexes.by_name.get(f"{target['kind']} {namespace}/{target['name']}")
+    return scale_up(planner, workload) if workload else None
+
+
+def fix_budget(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-PDB-002. A budget over one replica needs more replicas, not another limit."""
+    if result.code not in {"blocks-eviction", "protects-no-pod"}:
+        return None
+    inventory, budget = planner.inventory, planner.object(result)
+    workload = disruption_budgets.sole_workload(inventory, budget)
+    if workload and inventory.wanted(workload) == 1:
+        return scale_up(planner, workload)
+    return disruption_budgets.adjust(inventory, budget)
+
+
+def fix_domain_loss(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-PLC-002, whose cause is the replica count, the budget or the placement."""
+    workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
+    if workload is None or cause == "no-ready-replica":
+        return None
+    inventory, budgets = planner.inventory, planner.inventory.budgets_of(workload)
+    if inventory.wanted(workload) == 1:
+        return scale_up(planner, workload)
+    if cause == "below-min-available":
+        return disruption_budgets.adjust(inventory, budgets[0])
+    has_minimum = any(value_at(budget, "spec.minAvailable") not in {None, 0, 1} for budget in budgets)
+    return None if has_minimum else spreading.over(planner, workload, domain)

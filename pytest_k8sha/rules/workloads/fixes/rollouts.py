@@ -1,0 +1,157 @@
+"""Whether a change of the pod template rolls out without an outage, and the fix of the update strategy."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.workloads import surge
+from pytest_k8sha.rules.workloads.budget_arithmetic import counts
+from pytest_k8sha.rules.workloads.fixes.planner import per_workload
+from pytest_k8sha.rules.workloads.objects import is_ready, value_at
+from pytest_k8sha.rules.workloads.spread_terms import terms_of
+from pytest_k8sha.rules.workloads.topology import claim_names
+from pytest_k8sha.rules.workloads.workload import long_running
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.model import Object, RuleResult, Workload
+
+DATA_PORTS = frozenset(
+    {1433, 1521, 1883, 2181, 2379, 3306, 4222, 5432, 5672, 5984, 6379, 7687, 8086, 8123, 9042, 9092, 9200, 11211, 27017}
+)
+"""The usual ports of databases, caches and message brokers."""
+
+
+def holds_data(workload: Workload) -> bool:
+    """Whether the pods may have data of their own, which a second pod would not have or would corrupt."""
+    volumes = workload.pod.get("volumes") or []
+    ports = {port.get("containerPort") for container in workload.containers for port in container.get("ports") or []}
+    persistent = any({"persistentVolumeClaim", "hostPath", "nfs", "iscsi", "ephemeral"} & {*item} for item in volumes)
+    return workload.kind == "StatefulSet" or persistent or bool(ports & DATA_PORTS)
+
+
+def is_recreated(workload: Workload) -> bool:
+    return bool(value_at(workload.spec, "strategy.type") == "Recreate")
+
+
+def unavailable(workload: Workload, replicas: int) -> int:
+    """How many of ``replicas`` pods an update stops before a new one is ready."""
+    if workload.kind != "Deployment":
+        limit = value_at(workload.spec, "updateStrategy.rollingUpdate.maxUnavailable")
+        return max(1, scaled(limit, replicas, up=workload.kind == "DaemonSet"))
+    if is_recreated(workload):
+        return replicas
+    rolling = value_at(workload.spec, "strategy.rollingUpdate") or {}
+    stopped = scaled(rolling.get("maxUnavailable", "25%"), replicas, up=False)
+    return stopped or int(not scaled(rolling.get("maxSurge", "25%"), replicas, up=True))
+
+
+def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
+    """Whether a surge pod can start next to the replicas and ``added`` more. Quotas with scopes are not evaluated."""
+    quotas = planner.quotas(workload.namespace)
+    if quotas is None or any({"scopes", "scopeSelector"} & {*(quota.get("spec") or {})} for quota in quotas):
+        return False
+    return surge.obstacle(planner.inventory, planner.topology.autoscalers, workload, added) is None
+
+
+@per_workload
+def can_replace_pods(planner: Planner, workload: Workload) -> bool:
+    """Whether all replicas are ready now, and a new pod would be admitted, scheduled and given its volumes."""
+    inventory, pods = planner.inventory, planner.inventory.pods_of(workload)
+    if not pods or not all(map(is_ready, pods)) or (workload.scalable and len(pods) != workload.replicas):
+        return False
+    strategy = workload.spec.get("updateStrategy") or {}
+    if (
+        workload.spec.get("paused")
+        or strategy.get("type") == "OnDelete"
+        or value_at(strategy, "rollingUpdate.partition")
+    ):
+        return False
+    if workload.spec.get("volumeClaimTemplates") or (len(pods) == 1 and holds_data(workload)):
+        return False
+    for name in claim_names(workload.pod):
+        claim = (inventory.indexes.objects_by_name("", "PersistentVolumeClaim", workload.namespace) or {}).get(name)
+        if not {"ReadWriteMany", "ReadOnlyMany"} & {*(value_at(claim, "spec.accessModes") or ())}:
+            return False
+    constraints = [term for term in terms_of(workload) if term.hard and term.is_constraint]
+    if any(term.min_domains > 1 or not inventory.domains_by_node(term.key) for term in constraints):
+        return False
+    return bool(planner.nodes_by_zone(workload)) and _declares_quota_resources(planner, workload)
+
+
+def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
+    """A quota on CPU or memory rejects a new pod without that request or limit, even if older pods run without it."""
+    quotas = planner.quotas(workload.namespace)
+    limited = {name for quota in quotas or () for name in value_at(quota, "spec.hard") or {}}
+    for name in limited & {"cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"}:
+        part, _, resource = name.rpartition(".")
+        parts, defaults = {part or "requests", "limits"}, planner.inventory.defaults(workload.namespace)
+        if any(resource in defaults[key] for key in parts):
+            continue
+        for container in (*workload.containers, *(workload.pod.get("initContainers") or [])):
+            if not any(value_at(container, f"resources.{key}.{resource}") for key in parts):
+                return False
+    return quotas is not None
+
+
+@per_workload
+def is_safe(planner: Planner, workload: Workload) -> bool:
+    """Whether a rollout with the current strategy keeps a replica available, and can finish."""
+    if not can_replace_pods(planner, workload):
+        return False
+    replicas = len(planner.inventory.pods_of(workload))
+    stopped = unavailable(workload, replicas)
+    return stopped < replicas and (stopped > 0 or has_room(planner, workload))
+
+
+def side_effect(workload: Workload) -> str:
+    """The end of the summary of a fix that changes the pod template."""
+    images = [str(container.get("image")) for container in long_running(workload.pod)]
+    if any(image.endswith(":latest") or ":" not in image.rpartition("/")[2] for image in images):
+        return "this starts a rollout, which may pull a newer version of an image that is not pinned"
+    return "this starts a rollout"
+
+
+def container_patch(workload: Workload, container: Object, fields: Object, **pod_fields: object) -> Object:
+    """Returns a strategic merge patch for the fields of one container."""
+    key = "containers" if container in workload.containers else "initContainers"
+    return {"spec": {"template": {"spec": {**pod_fields, key: [{"name": container["name"], **fields}]}}}}
+
+
+def container_of(workload: Workload, result: RuleResult) -> Object | None:
+    """The container of the template that a result is about."""
+    name = result.subject.rpartition(" container ")[2]
+    return next((container for container in long_running(workload.pod) if container.get("name") == name), None)
+
+
+def surge_strategy(workload: Workload) -> Object:
+    """Returns the strategy that stops no pod before its replacement is ready."""
+    has_surge = scaled(value_at(workload.spec, "strategy.rollingUpdate.maxSurge"), 1, up=True)
+    return {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, **({} if has_surge else {"maxSurge": 1})}}
+
+
+def fix(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-WRK-006. A change of the strategy starts no rollout."""
+    workload = planner.workload(result)
+    if workload is None or workload.kind != "Deployment" or not can_replace_pods(planner, workload):
+        return None
+    inventory, recreated = planner.inventory, is_recreated(workload)
+    if recreated and (inventory.wanted(workload) == 1 or holds_data(workload)):
+        return None  # Recreate may be what keeps two pods from running at once
+    # A constraint that counts the old pods can block a surge pod, and leaves the new pods unevenly spread.
+    counts_old_pods = any(term.hard and term.is_constraint and not term.per_revision for term in terms_of(workload))
+    if has_room(planner, workload) and not counts_old_pods:
+        strategy, summary = surge_strategy(workload), f"Let updates of {workload} start a new pod before they stop one"
+    else:
+        allowed = [total - stay for total, stay in (counts(inventory, b) for b in inventory.budgets_of(workload))]
+        if recreated or min([inventory.wanted(workload) - 1, *allowed]) < 1:
+            return None
+        strategy, summary = (
+            {"rollingUpdate": {"maxUnavailable": 1}},
+            f"Let updates of {workload} stop one pod at a time",
+        )
+    effect = "; two versions then run side by side during an update" if recreated else ""
+    return Fix(f"{summary}{effect}.", (changes.patch(workload.obj, {"spec": {"strategy": strategy}}, "merge"),))

@@ -1,0 +1,104 @@
+"""The fixes of Services that are missing or that reach no pod."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.workloads.container_probes import distinct_probes, probes
+from pytest_k8sha.rules.workloads.container_shutdown import shutdown
+from pytest_k8sha.rules.workloads.fixes import disruption_budgets
+from pytest_k8sha.rules.workloads.fixes.planner import is_editable, replacing
+from pytest_k8sha.rules.workloads.model import Inventory
+from pytest_k8sha.rules.workloads.objects import owner_of, subject
+from pytest_k8sha.rules.workloads.workload import long_running
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.model import Object, RuleResult, Workload
+
+
+def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> bool:
+    """Whether a workload has the probes, the shutdown and the replicas that this Service would make necessary."""
+
+    def failures(services: list[Object]) -> set[tuple[str, str]]:
+        alone = Inventory(workloads=[workload], services=services)
+        results = (result for rule in (probes, distinct_probes, shutdown) for result in rule(alone))
+        return {(result.subject, result.code) for result in results if result.ok is False}
+
+    current = inventory.services_of(workload)
+    return not inventory.is_single_worker(workload) and failures([*current, service]) <= failures(current)
+
+
+def _pod_selector(inventory: Inventory, workload: Workload) -> Object | None:
+    """The selector for a Service of the workload; None if its labels also match other pods."""
+    labels = workload.spec["selector"].get("matchLabels")
+    return labels if labels and disruption_budgets.selects_only(inventory, {"matchLabels": labels}, workload) else None
+
+
+def _ports(workload: Workload) -> list[Object]:
+    return [port for container in long_running(workload.pod) for port in container.get("ports") or []]
+
+
+def fix_headless(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-STS-001. A Service with a cluster IP stays, because clients may use that address."""
+    inventory, workload = planner.inventory, planner.workload(result)
+    if workload is None or result.code != "missing-service" or not (selector := _pod_selector(inventory, workload)):
+        return None
+    name, namespace = workload.spec["serviceName"], workload.namespace
+    if sum(other.spec.get("serviceName") == name for other in inventory.indexes.workloads[namespace]) > 1:
+        return None
+    numbers = {(port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in _ports(workload)}
+    ports = [
+        {"name": port_name or f"{protocol.lower()}-{number}", "port": number, "protocol": protocol}
+        for (number, protocol), port_name in numbers.items()
+    ]
+    spec = {"clusterIP": "None", "selector": selector, "ports": ports}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace}, "spec": spec}
+    if not (planner.may_create(namespace, "services", "count/services") and _can_serve(inventory, workload, service)):
+        return None
+    return Fix(f"Create the headless Service {name} for {workload}.", (changes.create(service, like=workload.obj),))
+
+
+def fix_selector(planner: Planner, result: RuleResult) -> Fix | None:
+    """The fix of AVL-SEL-001, for an object that has the name of exactly one workload."""
+    inventory, obj = planner.inventory, planner.object(result)
+    name = f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
+    namesakes = [w for kind in ("Deployment", "StatefulSet") if (w := inventory.indexes.by_name.get(f"{kind} {name}"))]
+    if len(namesakes) != 1 or not is_editable(workload := namesakes[0]) or owner_of(obj):
+        return None
+    if obj["kind"] != "Service":
+        return disruption_budgets.cover(planner, workload) if inventory.wanted(workload) > 1 else None
+    if result.code == "selects-no-pod":
+        return _select(inventory, workload, obj)
+    return _target_port(inventory, workload, obj)
+
+
+def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
+    """Corrects only the values of labels: another key may be set at run time, or keep traffic away on purpose."""
+    spec, selector = service["spec"], _pod_selector(inventory, workload)
+    if not selector or {*spec["selector"]} != {*selector} or inventory.services_of(workload):
+        return None
+    declared = {value for port in _ports(workload) for value in (port["containerPort"], port.get("name"))}
+    if spec.get("type") != "ClusterIP" or not {port.get("targetPort") for port in spec.get("ports") or []} <= declared:
+        return None
+    if not _can_serve(inventory, workload, {**service, "spec": {**spec, "selector": selector}}):
+        return None
+    patch = changes.patch(service, {"spec": {"selector": replacing(spec["selector"], selector)}}, "merge")
+    return Fix(f"Make {subject(service)} select the pods of {workload}, which then get its requests.", (patch,))
+
+
+def _target_port(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
+    """Only if the Service and its pods have one port each."""
+    spec, ports = service["spec"], _ports(workload)
+    if not len(spec["ports"]) == len(ports) == 1 or spec["ports"][0].get("protocol") != ports[0].get("protocol"):
+        return None
+    if not disruption_budgets.selects_only(inventory, {"matchLabels": spec["selector"]}, workload):
+        return None
+    target = ports[0].get("name") or ports[0]["containerPort"]
+    port = {"port": spec["ports"][0]["port"], "targetPort": target}
+    if not _can_serve(inventory, workload, {**service, "spec": {**spec, "ports": [port]}}):
+        return None
+    summary = f"Point {subject(service)} at {target}, the only port of its pods."
+    return Fix(summary, (changes.patch(service, {"spec": {"ports": [port]}}),))

@@ -1,0 +1,185 @@
+"""Lookup tables over an inventory, which keep the cost of each rule linear in the number of workloads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules.workloads.objects import controller, labels_of, owner_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.workload import Workload
+
+
+@dataclass
+class Contents:
+    """The objects of an inventory.
+
+    ``nodes`` are the schedulable and ready nodes of the cluster, ``resting`` the other nodes, on which pods may still
+    run; ``limits`` are the LimitRanges.
+    """
+
+    workloads: list[Workload] = field(default_factory=list)
+    services: list[Object] = field(default_factory=list)
+    budgets: list[Object] = field(default_factory=list)
+    autoscalers: list[Object] = field(default_factory=list)
+    limits: list[Object] = field(default_factory=list)
+    replica_sets: list[Object] = field(default_factory=list)
+    pods: list[Object] = field(default_factory=list)
+    nodes: list[Object] = field(default_factory=list)
+    resting: list[Object] = field(default_factory=list)
+    ingresses: list[Object] = field(default_factory=list)
+    objects: Callable[[str, str], list[Object]] = field(default=lambda _group, _kind: [], repr=False, compare=False)
+    """Lists the objects of any other kind in all namespaces, by API group and kind; the core group is ``""``. The list
+    is empty for a kind that is not served. Raises `ApiError` if the user may not list the kind."""
+    replica_groups: list[Workload] = field(default_factory=list)
+    """Workloads that stand for several of ``workloads`` in `scalable`: an operator runs one Deployment or StatefulSet
+    for each replica, or for each zone."""
+
+
+class Indexes:
+    """The lookup tables for one state of an inventory, each built on first use. A missing key gives an empty group."""
+
+    def __init__(self, inventory: Contents) -> None:
+        self._inventory = inventory
+        self._service_selectors: dict[str, SelectorIndex[Object]] = {}
+        self._budget_selectors: dict[str, SelectorIndex[Object]] = {}
+        self._templates: dict[str, LabelIndex[Workload]] = {}
+        self._pods: dict[str, LabelIndex[Object]] = {}
+        self._others: dict[tuple[str, str], defaultdict[str, dict[str, Object]] | None] = {}
+        self.results: dict[tuple[object, int], tuple[Any, Workload]] = {}
+        """The cached results of methods of the inventory, by method and workload."""
+
+    @cached_property
+    def domains(self) -> dict[str, dict[str, str]]:
+        """The topology value of each node, by the label's key; filled by `Inventory.domains_by_node`."""
+        return {}
+
+    @cached_property
+    def workloads(self) -> defaultdict[str, list[Workload]]:
+        """The workloads by namespace."""
+        groups: defaultdict[str, list[Workload]] = defaultdict(list)
+        for workload in self._inventory.workloads:
+            groups[workload.namespace].append(workload)
+        return groups
+
+    @cached_property
+    def by_name(self) -> dict[str, Workload]:
+        """The workloads and the replica groups by ``Kind namespace/name``."""
+        return {str(workload): workload for workload in (*self._inventory.replica_groups, *self._inventory.workloads)}
+
+    @cached_property
+    def template_users(self) -> dict[str, Workload]:
+        """The workloads with a ``workloadRef``, by the name of its target."""
+        return {w.template_source: w for w in self._inventory.workloads if w.template_source}
+
+    @cached_property
+    def services(self) -> defaultdict[str, list[Object]]:
+        return _by_namespace(self._inventory.services)
+
+    @cached_property
+    def budgets(self) -> defaultdict[str, list[Object]]:
+        return _by_namespace(self._inventory.budgets)
+
+    @cached_property
+    def pods(self) -> defaultdict[str, list[Object]]:
+        return _by_namespace(self._inventory.pods)
+
+    @cached_property
+    def limits(self) -> defaultdict[str, list[Object]]:
+        return _by_namespace(self._inventory.limits)
+
+    def service_selectors(self, namespace: str) -> SelectorIndex[Object]:
+        if namespace not in self._service_selectors:
+            selectors = (((s.get("spec") or {}).get("selector"), s) for s in self.services[namespace])
+            self._service_selectors[namespace] = SelectorIndex(({"matchLabels": m}, s) for m, s in selectors if m)
+        return self._service_selectors[namespace]
+
+    def budget_selectors(self, namespace: str) -> SelectorIndex[Object]:
+        if namespace not in self._budget_selectors:
+            selectors = (((b.get("spec") or {}).get("selector"), b) for b in self.budgets[namespace])
+            self._budget_selectors[namespace] = SelectorIndex(selectors)
+        return self._budget_selectors[namespace]
+
+    def template_labels(self, namespace: str) -> LabelIndex[Workload]:
+        if namespace not in self._templates:
+            self._templates[namespace] = LabelIndex((w.labels, w) for w in self.workloads[namespace])
+        return self._templates[namespace]
+
+    def pod_labels(self, namespace: str) -> LabelIndex[Object]:
+        if namespace not in self._pods:
+            self._pods[namespace] = LabelIndex((labels_of(pod), pod) for pod in self.pods[namespace])
+        return self._pods[namespace]
+
+    def objects_by_name(self, group: str, kind: str, namespace: str) -> dict[str, Object] | None:
+        """The objects of any other kind in a namespace, by name. None if the user may not list the kind."""
+        if (group, kind) not in self._others:
+            groups: defaultdict[str, dict[str, Object]] | None = None
+            try:
+                objects = self._inventory.objects(group, kind)
+            except ApiError as error:
+                if error.status != 403:
+                    raise
+            else:
+                groups = defaultdict(dict)
+                for obj in objects:
+                    groups[obj["metadata"].get("namespace", "")][obj["metadata"]["name"]] = obj
+            self._others[group, kind] = groups
+        groups = self._others[group, kind]
+        return None if groups is None else groups[namespace]
+
+    @cached_property
+    def controlled_pods(self) -> defaultdict[Any, list[Object]]:
+        """The pods that are not being deleted, by the uid of their owner; a Deployment's are not its ReplicaSets'."""
+        above = {r["metadata"].get("uid"): controller(r).get("uid") for r in self._inventory.replica_sets}
+        groups: defaultdict[Any, list[Object]] = defaultdict(list)
+        for pod in self._inventory.pods:
+            if not pod["metadata"].get("deletionTimestamp"):
+                uid = owner_of(pod).get("uid")
+                groups[above.get(uid) or uid].append(pod)
+        return groups
+
+    @cached_property
+    def autoscalers(self) -> dict[tuple[str, str, str], Object]:
+        """The first autoscaler of each target, by kind, namespace and name of the target."""
+        scalers: dict[tuple[str, str, str], Object] = {}
+        for scaler in self._inventory.autoscalers:
+            target = scaler.get("spec", {}).get("scaleTargetRef") or {}
+            key = target.get("kind", ""), scaler["metadata"].get("namespace", ""), target.get("name", "")
+            scalers.setdefault(key, scaler)
+        return scalers
+
+    @cached_property
+    def minimums(self) -> dict[tuple[str, str, str], int]:
+        """The lowest number of replicas of each of the `autoscalers`, by the same key."""
+        return {key: int(scaler["spec"].get("minReplicas") or 1) for key, scaler in self.autoscalers.items()}
+
+    @property
+    def scalable(self) -> list[Workload]:
+        """The same as `Inventory.scalable`."""
+        return self._inventory.scalable  # type: ignore[attr-defined, no-any-return]
+
+    @cached_property
+    def _groups(self) -> dict[str, Workload]:
+        return {uid: group for group in self._inventory.replica_groups for uid in group.controllers}
+
+    def replica_group(self, workload: Workload) -> Workload | None:
+        """The replica group that a workload is a member of."""
+        return self._groups.get(next(iter(workload.controllers), workload.uid))
+
+    def autoscaler_of(self, workload: Workload) -> Object | None:
+        return self.autoscalers.get((workload.kind, workload.namespace, workload.name))
+
+
+def _by_namespace(objects: Iterable[Object]) -> defaultdict[str, list[Object]]:
+    groups: defaultdict[str, list[Object]] = defaultdict(list)
+    for obj in objects:
+        groups[obj["metadata"].get("namespace", "")].append(obj)
+    return groups

@@ -1,0 +1,149 @@
+"""Ingresses: their class, and whether their controller retries a request whose pod is gone.
+
+An Ingress has no field for retries, so each controller in `INGRESS_CONTROLLERS` evaluates its own settings.
+"""
+
+from __future__ import annotations
+
+from dataclasses import KW_ONLY, dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import inventory, route_apis
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.objects import annotations_of
+from pytest_k8sha.rules.workloads.results import report, require
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Object
+
+CLASS = "kubernetes.io/ingress.class"
+"""The annotation that named the class of an Ingress before there was a field."""
+
+DEFAULT = "ingressclass.kubernetes.io/is-default-class"
+
+
+RULE = "a request to a pod that is gone is retried on another pod, and a write is sent only once"
+
+
+@dataclass(frozen=True)
+class Controllers:
+    """The cluster-wide settings of the ingress controllers. They determine, with the Ingress, how it is served."""
+
+    kinds: Mapping[str, Object] = field(default_factory=dict)
+    """The IngressClasses by name."""
+    nginx: Mapping[str, Any] = field(default_factory=dict)
+    """The settings of each ingress-nginx, by the ``spec.controller`` of its classes."""
+    middlewares: Mapping[str, Object] = field(default_factory=dict)
+    """The Middlewares of Traefik, by the name that annotations use."""
+    settings: Mapping[str, Any] = field(default_factory=dict)
+    """The settings of any other controller, by the ``spec.controller`` of its classes."""
+
+    @property
+    def names(self) -> set[str]:
+        """The ``spec.controller`` of each IngressClass."""
+        return {_controller(ingress_class) for ingress_class in self.kinds.values()}
+
+
+@dataclass(frozen=True)
+class IngressController:
+    """An ingress controller that the checks support."""
+
+    controller: str
+    """The default ``spec.controller`` of its IngressClasses. Also matches as a prefix when its Service is looked up."""
+    _: KW_ONLY
+    service_labels: str = ""
+    """The labels that its Helm chart sets on its Service, as ``key=value,key=value``."""
+    serves_secrets: tuple[str, ...] = ()
+    """The suffixes of ``spec.controller`` for which it presents the certificate in the Secret of ``spec.tls``."""
+    read_settings: Callable[[Cluster, Controllers], Controllers] | None = None
+    """Returns a copy of the `Controllers` with its settings added. Called even if it is not installed."""
+    infer_settings: Callable[[Sequence[Object], Controllers], Controllers] | None = None
+    """Like ``read_settings``, for the linter, which has only the manifests of the Ingresses."""
+    check_retries: Callable[[Object, Controllers], RuleResult | None] | None = None
+    """Evaluates the retry settings of an Ingress. Returns None for an Ingress of another controller."""
+
+
+INGRESS_CONTROLLERS: ExtensionPoint[IngressController] = ExtensionPoint("ingress_controllers")
+
+
+def class_of(ingress: Object, kinds: Mapping[str, Object]) -> Object | None:
+    """The IngressClass that an Ingress names, else the default one."""
+    annotations = annotations_of(ingress)
+    class_name = ingress["spec"].get("ingressClassName") or annotations.get(CLASS)
+    if class_name:
+        return kinds.get(str(class_name))
+    return next((k for k in kinds.values() if annotations_of(k).get(DEFAULT) == "true"), None)
+
+
+def classes(cluster: Cluster) -> dict[str, Object]:
+    """The IngressClasses by name."""
+    return {k["metadata"]["name"]: k for k in cluster.snapshot.list("networking.k8s.io/v1", "IngressClass")}
+
+
+def controller_of(ingress: Object, kinds: Mapping[str, Object]) -> str:
+    """The controller that the class of an Ingress names; ``""`` for an Ingress without a class."""
+    return _controller(class_of(ingress, kinds) or {})
+
+
+def read(cluster: Cluster) -> Controllers:
+    """Reads the IngressClasses of a cluster and the settings of their controllers."""
+    controllers = Controllers(classes(cluster))
+    for supported in INGRESS_CONTROLLERS:
+        if supported.read_settings:
+            controllers = supported.read_settings(cluster, controllers)
+    return controllers
+
+
+def infer(ingresses: Sequence[Object], ingress_classes: Mapping[str, Object]) -> Controllers:
+    """Like `read`, from manifests instead of a cluster."""
+    controllers = Controllers(ingress_classes)
+    for supported in INGRESS_CONTROLLERS:
+        if supported.infer_settings:
+            controllers = supported.infer_settings(ingresses, controllers)
+    return controllers
+
+
+def _controller(kind: Object) -> str:
+    return str((kind.get("spec") or {}).get("controller") or "")
+
+
+@check(
+    "AVL-ING-002",
+    "The ingress controller retries on another pod when a pod is unreachable, and never sends a write twice",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Until a lost pod has left the Service, users get an error for each request that is sent to it; a write "
+        "that is sent twice can create a duplicate order."
+    ),
+    remedy="Keep the retries of the controller after errors and time-outs, for idempotent requests only.",
+    controls=REDUNDANCY,
+)
+def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    report(judge, route_apis.skipped(cluster, namespaces, "retries are checked for Ingresses only, not for routes"))
+    report(judge, retries(inventory.read(cluster, namespaces).ingresses, read(cluster)))
+
+
+def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[RuleResult]:
+    """Each Ingress with a known controller has a failed request retried at another pod, and a write sent only once.
+
+    Raises `NotEvaluated` where there is no Ingress.
+    """
+    ingress_list = list(ingresses)
+    require(ingress_list, "Ingress")
+    rules = [supported.check_retries for supported in INGRESS_CONTROLLERS if supported.check_retries]
+    for ingress in ingress_list:
+        if result := next(filter(None, (rule(ingress, controllers) for rule in rules)), None):
+            yield result
+        else:
+            name = controller_of(ingress, controllers.kinds)
+            yield RuleResult(
+                subject(ingress), None, f"the retry settings of its controller ({name or 'no class'}) are not known"
+            )

@@ -1,0 +1,227 @@
+"""Reads the workloads of a cluster into an `Inventory`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, NoReturn, cast
+
+from pytest_k8sha.core.errors import ApiError, UsageError, WaitTimeout
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.rules.workloads import owners
+from pytest_k8sha.rules.workloads.budget_arithmetic import selected_replicas
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, age, is_ready
+from pytest_k8sha.rules.workloads.namespaces import is_managed
+from pytest_k8sha.rules.workloads.objects import labels_of, value_at
+from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, MutableMapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+
+SYSTEM = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path-storage"})
+"""The cluster's own namespaces, whose workloads the distribution is responsible for. The namespaces of add-ons are
+checked (`pytest_k8sha.rules.workloads.namespaces` lists them)."""
+
+YOUNG = 120.0
+"""Seconds after its creation during which a workload may still be starting."""
+LATE_PODS = 10.0
+"""Seconds during which a budget that counts no pods may still get some that no workload creates, such as an
+operator's."""
+SETTLE = 20.0
+"""The maximum number of seconds to wait for new workloads."""
+
+
+def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
+    """Reads the workloads of the given namespaces, or of all but the system's, from the cluster's snapshot.
+
+    Skips the namespaces that this run creates for its tests (their names begin with ``k8sha-``). Raises `UsageError`
+    for a given namespace that does not exist.
+    """
+    chosen = frozenset(namespaces)
+    return cluster.snapshot.derived((Inventory, chosen), partial(_read, cluster, chosen))
+
+
+def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
+    if chosen:
+        existing = {n["metadata"]["name"] for n in cluster.snapshot.list("v1", "Namespace")}
+        if chosen - existing:
+            missing = ", ".join(sorted(chosen - existing))
+            raise UsageError(f"cluster {cluster.name} has no such namespace", value=missing, allowed=sorted(existing))
+
+    def is_selected(obj: dict[str, Any]) -> bool:
+        return is_judged(obj["metadata"]["namespace"], chosen)
+
+    def listed(api_version: str, kind: str) -> list[dict[str, Any]]:
+        return _visible(cluster, api_version, kind, is_selected)
+
+    inventory = Inventory(
+        workloads=[Workload(o) for kind in KINDS for o in listed("apps/v1", kind)],
+        services=[s for s in listed("v1", "Service") if labels_of(s).get("provider") != "kubernetes"],
+        budgets=listed("policy/v1", "PodDisruptionBudget"),
+        autoscalers=listed("autoscaling/v2", "HorizontalPodAutoscaler"),
+        limits=listed("v1", "LimitRange"),
+        replica_sets=listed("apps/v1", "ReplicaSet"),
+        pods=listed("v1", "Pod"),
+        ingresses=listed("networking.k8s.io/v1", "Ingress"),
+        nodes=_visible(cluster, "v1", "Node", _usable),
+        resting=_visible(cluster, "v1", "Node", lambda node: not _usable(node)),
+        objects=cluster.snapshot.of_kind,
+    )
+    needed = (inventory.pods, inventory.replica_sets, inventory.services, inventory.budgets)
+    if any(isinstance(objects, _Forbidden) for objects in needed):
+        return inventory
+    return owners.complete(inventory, partial(_scale, cluster, {}), is_selected)
+
+
+def _scale(cluster: Cluster, paths: dict[str, str], obj: dict[str, Any]) -> tuple[int, str] | None:
+    """The replica count of an object and its field, by the ``specReplicasPath`` of its CustomResourceDefinition, or
+    else from its scale subresource. None if neither can be read. ``paths`` is a cache by kind."""
+    kind = cluster.client.discovery.find(obj["apiVersion"], obj["kind"])
+    if "scale" not in kind.subresources:
+        return None
+    if kind.qualified not in paths:
+        definition = _optional(cluster, f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{kind.qualified}")
+        version = next((v for v in value_at(definition, "spec.versions") or [] if v["name"] == kind.version), None)
+        paths[kind.qualified] = (value_at(version, "subresources.scale.specReplicasPath") or "").lstrip(".")
+    if path := paths[kind.qualified]:
+        return (count, path) if isinstance(count := value_at(obj, path), int) else None
+    scale = _optional(cluster, kind.path(obj["metadata"].get("namespace", ""), obj["metadata"]["name"], "scale"))
+    return (int(value_at(scale, "spec.replicas") or 0), "the replica count") if scale else None
+
+
+def _optional(cluster: Cluster, path: str) -> Any:
+    """Returns an object, or None if the API server does not return it. Its pods are then counted, as findings state."""
+
+    def get() -> Any:
+        try:
+            return cluster.client.get(path)
+        except ApiError:
+            return None
+
+    return cluster.snapshot.derived(path, get)
+
+
+class _Forbidden:
+    """A placeholder for a list that the user may not read. Any use raises the API error, so only the rules that need
+    the list are inconclusive."""
+
+    def __init__(self, refusal: ApiError) -> None:
+        self._refusal = refusal
+
+    def _refuse(self, *_: object) -> NoReturn:
+        raise self._refusal
+
+    __iter__ = __len__ = __getitem__ = __add__ = _refuse
+
+
+def _visible(
+    cluster: Cluster, api_version: str, kind: str, keep: Callable[[dict[str, Any]], bool]
+) -> list[dict[str, Any]]:
+    try:
+        return list(filter(keep, cluster.snapshot.list(api_version, kind)))
+    except ApiError as error:
+        if error.status != 403:
+            raise
+        return cast("list[dict[str, Any]]", _Forbidden(error))
+
+
+def without(inventory: Inventory, names: Collection[str]) -> Inventory:
+    """The inventory without the workloads of these names, their autoscalers, and the Services and budgets that select
+    no other workload."""
+    if not names:
+        return inventory
+
+    def selecting(workloads: Iterable[Workload]) -> set[int]:
+        return {id(obj) for w in workloads for obj in (*inventory.services_of(w), *inventory.budgets_of(w))}
+
+    def target(autoscaler: dict[str, Any]) -> str:
+        reference = autoscaler["spec"]["scaleTargetRef"]
+        return f"{reference['kind']} {autoscaler['metadata']['namespace']}/{reference['name']}"
+
+    kept = [workload for workload in inventory.workloads if str(workload) not in names]
+    dropped = selecting(inventory.workloads) - selecting(kept)
+    return replace(
+        inventory,
+        workloads=kept,
+        replica_groups=[group for group in inventory.replica_groups if str(group) not in names],
+        services=[service for service in inventory.services if id(service) not in dropped],
+        budgets=[budget for budget in inventory.budgets if id(budget) not in dropped],
+        autoscalers=[autoscaler for autoscaler in inventory.autoscalers if target(autoscaler) not in names],
+    )
+
+
+def settled(cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Collection[str] = ()) -> Inventory:
+    """Like `read`, but waits up to `SETTLE` seconds for the pods of newly created workloads, except those that
+    ``ignore`` names."""
+
+    def reread() -> Inventory:
+        cluster.snapshot.forget()
+        return read(cluster, namespaces)
+
+    inventory = read(cluster, namespaces)
+    if not list(_unsettled(without(inventory, ignore))):
+        return inventory
+    try:
+        return eventually(
+            reread,
+            what="new workloads have their pods",
+            timeout=SETTLE,
+            interval=0.1,
+            accept=lambda latest: not list(_unsettled(without(latest, ignore))),
+        )
+    except WaitTimeout:
+        return reread()  # the checks report what is still not ready
+
+
+def current(cluster: Cluster, namespaces: Collection[str], waited: MutableMapping[str, int]) -> Inventory:
+    """Like `settled` on the first call and after each fault, and like `read` while nothing has changed. ``waited``
+    stores the turn of each cluster's snapshot."""
+    reader = read if waited.get(cluster.name) == cluster.snapshot.turn else settled
+    inventory = reader(cluster, namespaces)
+    waited[cluster.name] = cluster.snapshot.turn
+    return inventory
+
+
+def is_judged(namespace: str, chosen: Collection[str]) -> bool:
+    """Whether the rules apply to a namespace: to the selected ones, or by default to all but system, provider-managed
+    and test namespaces."""
+    if chosen:
+        return namespace in chosen
+    return not (namespace in SYSTEM or is_managed(namespace) or namespace.startswith("k8sha-"))
+
+
+def _usable(node: dict[str, Any]) -> bool:
+    return is_ready(node) and not (node.get("spec") or {}).get("unschedulable")
+
+
+def _unsettled(inventory: Inventory) -> Iterable[str]:
+    """The new workloads whose pods are not all ready, and the new budgets that the disruption controller has
+    not counted."""
+    for workload in inventory.scalable:
+        status = workload.obj.get("status") or {}
+        if not _is_new(workload.obj):
+            continue
+        if workload.builtin:
+            observed = status.get("observedGeneration", 0) >= workload.obj["metadata"].get("generation", 0)
+            ready = status.get("readyReplicas", 0) if observed else 0
+        else:
+            ready = sum(map(is_ready, inventory.pods_of(workload)))
+        if ready < inventory.wanted(workload):
+            yield str(workload)
+    for budget in filter(_is_new, inventory.budgets):
+        meta, status = budget["metadata"], budget.get("status") or {}
+        matched = inventory.selected_by(budget)
+        # For pods that belong to no workload, only the controller's status gives the expected number.
+        counted = status.get("observedGeneration", 0) >= meta.get("generation", 1)
+        matches_none = counted and not status.get("expectedPods") and age(meta["creationTimestamp"]) > LATE_PODS
+        expected = sum(selected_replicas(inventory, budget, w) for w in matched)
+        expected = expected or status.get("desiredHealthy") or int(not matches_none)
+        if status.get("currentHealthy", 0) < expected:
+            yield meta["name"]
+
+
+def _is_new(obj: dict[str, Any]) -> bool:
+    created = obj["metadata"].get("creationTimestamp")
+    return bool(created) and age(created) < YOUNG

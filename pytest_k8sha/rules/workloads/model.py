@@ -1,0 +1,246 @@
+"""The inventory: workloads, and the objects that affect their availability."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property, wraps
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_zero, singletons
+from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
+from pytest_k8sha.rules.workloads.objects import (
+    Object,
+    age,
+    budget_selects,
+    controller,
+    is_ready,
+    is_serving,
+    is_terminated,
+    labels_of,
+    newest,
+    subject,
+    value_at,
+)
+from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.taints import admits
+from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+__all__ = [
+    "ALONE", "CONTROL_PLANE", "HOST", "OBSERVED", "SINGLE_WORKER", "ZONE",
+    "Indexes", "Inventory", "Object", "RuleResult", "Workload",
+    "age", "budget_selects", "controller", "is_ready", "is_serving", "is_terminated", "report", "require", "subject",
+]  # fmt: skip
+
+T = TypeVar("T")
+
+OBSERVED = re.compile("metrics|prometheus|monitoring|health|probe")
+"""Matches the names of metrics and health ports. Requests to them may fail while a pod is replaced."""
+
+HOST = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+
+ALONE = "one replica with strategy Recreate that gets no requests: a worker that must not run twice"
+"""Why some rules do not apply to a workload that `Inventory.must_run_alone`."""
+SINGLE_WORKER = "a worker with one replica and no Service: AVL-WRK-001 reports it"
+
+
+def _per_workload(method: Callable[[Inventory, Workload], T]) -> Callable[[Inventory, Workload], T]:
+    """Caches a method's result in the indexes, since most rules ask for it. Do not change the result."""
+
+    @wraps(method)
+    def cached(inventory: Inventory, workload: Workload) -> T:
+        results, key = inventory.indexes.results, (method, id(workload))
+        if key not in results:
+            results[key] = method(inventory, workload), workload  # the reference keeps its id from being reused
+        result: T = results[key][0]
+        return result
+
+    return cached
+
+
+class Inventory(Contents):
+    """The workloads of some namespaces, the objects that affect their availability, and the relations between them."""
+
+    def __setattr__(self, name: str, value: object) -> None:
+        for cached in ("indexes", "scalable", "_budget_workloads"):
+            self.__dict__.pop(cached, None)
+        super().__setattr__(name, value)
+
+    @cached_property
+    def indexes(self) -> Indexes:
+        """The lookup tables. They are rebuilt when a list is replaced, so do not modify a list in place."""
+        return Indexes(self)
+
+    @cached_property
+    def scalable(self) -> list[Workload]:
+        """The workloads of any kind that have a replica count and should run; one that is scaled to 0 is left out."""
+        single = [w for w in self.workloads if self.indexes.replica_group(w) is None]
+        return [w for w in (*single, *self.replica_groups) if w.scalable and self.wanted(w) > 0]
+
+    @cached_property
+    def _budget_workloads(self) -> dict[tuple[str, str], list[Workload]]:
+        groups: dict[tuple[str, str], list[Workload]] = {}
+        for workload in self.scalable:
+            for budget in self.budgets_of(workload):
+                groups.setdefault((workload.namespace, budget["metadata"]["name"]), []).append(workload)
+        return groups
+
+    @_per_workload
+    def wanted(self, workload: Workload) -> int:
+        """The lowest number of replicas that the running workload may be scaled to: the minimum of its autoscaler, or
+        else its own replicas. It is 0 for a workload at 0, on which a HorizontalPodAutoscaler does not act."""
+        scaler = self.indexes.autoscaler_of(workload)
+        if not workload.replicas and (scaler is None or not scale_to_zero.is_source(scaler)):
+            return 0
+        if scaler is not None:
+            return int(scaler["spec"].get("minReplicas") or 1)
+        _, minimum = scale_to_zero.scaler_of(workload) or (None, None)
+        return workload.replicas if minimum is None else max(1, minimum)
+
+    @_per_workload
+    def services_of(self, workload: Workload) -> list[Object]:
+        """The Services whose selector matches the workload's template, or one of its pods."""
+        label_sets = [workload.labels, *map(labels_of, self.pods_of(workload))]
+        return self.indexes.service_selectors(workload.namespace).matching(*label_sets)
+
+    @_per_workload
+    def gets_requests(self, workload: Workload) -> bool:
+        """Whether a Service selects the workload's pods or a container declares a port, except for metrics and
+        health."""
+        return bool(self.fronts_of(workload)) or any(map(_has_traffic_port, workload.containers))
+
+    @_per_workload
+    def fronts_of(self, workload: Workload) -> list[Object]:
+        """Returns the Services that send requests to the workload, except those that only expose its metrics."""
+        return [
+            service
+            for service in self.services_of(workload)
+            if _has_traffic_port(service.get("spec") or {}, default=True)
+        ]
+
+    def must_run_alone(self, workload: Workload) -> bool:
+        """Whether the workload is configured as a singleton worker: it has one replica, uses the Recreate strategy, and
+        receives no requests that could fail during an update."""
+        recreated = value_at(workload.spec, "strategy.type") == "Recreate"
+        if not recreated or self.wanted(workload) != 1:
+            return False
+        return not self.gets_requests(workload) or bool(singletons.exemption(workload.pod))
+
+    @_per_workload
+    def is_single_worker(self, workload: Workload) -> bool:
+        """Whether the workload has one replica, no Service except for its metrics, and no host port."""
+        single = workload.scalable and self.wanted(workload) == 1 and self.indexes.replica_group(workload) is None
+        return single and not (self.fronts_of(workload) or workload.host_ports)
+
+    def redundancy_exemption(self, workload: Workload) -> str:
+        """Why a rule that needs a second replica skips the workload; empty if the rule applies."""
+        if self.wanted(workload) != 1:
+            return ""
+        if self.must_run_alone(workload):
+            return ALONE
+        if reason := singletons.exemption(workload.pod):
+            return reason
+        return scale_to_zero.on_demand(self.indexes, workload) or (
+            SINGLE_WORKER if self.is_single_worker(workload) else ""
+        )
+
+    @_per_workload
+    def budgets_of(self, workload: Workload) -> list[Object]:
+        """The PodDisruptionBudgets that select one of the workload's pods, or its template if it has no pods."""
+        label_sets = [labels_of(pod) for pod in self.pods_of(workload)] or [workload.labels]
+        return self.indexes.budget_selectors(workload.namespace).matching(*label_sets)
+
+    def budgets_of_pod(self, pod: Object) -> list[Object]:
+        """The PodDisruptionBudgets that select a pod."""
+        return self.indexes.budget_selectors(pod["metadata"].get("namespace", "")).matching(labels_of(pod))
+
+    def selected_by(self, budget: Object) -> list[Workload]:
+        """The workloads in `scalable` that have the PodDisruptionBudget among their `budgets_of`."""
+        return self._budget_workloads.get((budget["metadata"].get("namespace", ""), budget["metadata"]["name"]), [])
+
+    def pods_of(self, workload: Workload) -> list[Object]:
+        """The pods that the workload controls (by owner reference) and that are not being deleted."""
+        pods = [pod for uid in workload.controllers or [workload.uid] for pod in self.indexes.controlled_pods[uid]]
+        return [pod for pod in pods if role_of(pod) == workload.role] if workload.role else pods
+
+    @_per_workload
+    def running_containers(self, workload: Workload) -> list[Object]:
+        """The containers and native sidecars of the workload's newest pod, including those that admission injected;
+        those of the template if it has no pod."""
+        pods = self.pods_of(workload)
+        spec = newest(pods).get("spec") or {} if pods else {}
+        return long_running(spec if spec.get("containers") else workload.pod)
+
+    @_per_workload
+    def serving(self, workload: Workload) -> list[Object]:
+        """The containers of the template that serve the workload's requests.
+
+        These are the containers and native sidecars behind a Service's target port, or else the containers that
+        declare a port, or else the default container. A probe of another sidecar therefore does not count.
+        """
+        ports = [
+            port for service in self.services_of(workload) for port in (service.get("spec") or {}).get("ports") or []
+        ]
+        target_ports = {
+            p.get("targetPort", p.get("port")) for p in [p for p in ports if not _is_monitoring_port(p)] or ports
+        }
+        if reached := [c for c in long_running(workload.pod) if target_ports & _ports(c)]:
+            return reached
+        listening = [c for c in workload.containers if c.get("ports")]
+        return listening if listening and not target_ports else workload.default_containers
+
+    def defaults(self, namespace: str) -> dict[str, dict[str, str]]:
+        """Returns the container defaults from the LimitRanges of a namespace, under ``requests`` and ``limits``."""
+        return limit_ranges.container_defaults(self.indexes.limits[namespace])
+
+    def domains(self, key: str) -> dict[str, list[str]]:
+        """The names of the schedulable nodes, by the value of a topology label such as `ZONE`."""
+        domains: dict[str, list[str]] = {}
+        for node in self.nodes:
+            if value := _domain(node, key):
+                domains.setdefault(value, []).append(node["metadata"]["name"])
+        return domains
+
+    def room(self, workload: Workload, key: str) -> set[str]:
+        """The values of a topology label on the nodes where the scheduler may place a new pod of the workload."""
+        # Admission may have given its pods more tolerations than the template has.
+        specs = [workload.pod, *(pod["spec"] for pod in self.pods_of(workload))]
+        tolerations = [toleration for spec in specs for toleration in spec.get("tolerations") or []]
+        nodes = [node for node in self.nodes if admits(node, tolerations) and node_affinity.matches(specs[0], node)]
+        return {_domain(node, key) for node in nodes} - {""}
+
+    def domains_by_node(self, key: str) -> dict[str, str]:
+        """The value of a topology label by node name, for all nodes that have one, schedulable or not."""
+        domains = self.indexes.domains
+        if key not in domains:
+            nodes = (*self.nodes, *self.resting)
+            domains[key] = {n["metadata"]["name"]: value for n in nodes if (value := _domain(n, key))}
+        return domains[key]
+
+
+def _domain(node: Object, key: str) -> str:
+    """Returns the value of a node's topology label, or the node's name for the hostname label. Empty if it has none."""
+    name = str(node["metadata"]["name"]) if key == HOST else ""
+    return str((node["metadata"].get("labels") or {}).get(key) or name)
+
+
+def _is_monitoring_port(port: Mapping[str, Any]) -> bool:
+    return bool(OBSERVED.search(f"{port.get('name')} {port.get('targetPort')}"))
+
+
+def _has_traffic_port(spec: Mapping[str, Any], *, default: bool = False) -> bool:
+    """Whether a container or a Service spec has a port whose name does not indicate metrics or probes. Returns
+    ``default`` if it has no port."""
+    ports = spec.get("ports") or []
+    return not all(map(_is_monitoring_port, ports)) if ports else default
+
+
+def _ports(container: Mapping[str, Any]) -> set[Any]:
+    ports: set[Any] = set()
+    for port in container.get("ports") or []:
+        ports |= {port.get("containerPort"), port.get("name")}
+    return ports - {None}

@@ -1,0 +1,70 @@
+"""Whether a node autoscaler may add a node that runs a pod and reaches its volumes."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from itertools import chain, product
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.workloads import node_affinity, node_bound_pods
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.objects import labels_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
+
+    Term = list[Mapping[str, Any]]
+
+_POD_PIN = re.compile(r"kubernetes\.io/hostname|metadata\.name")
+_VOLUME_PIN = re.compile(r"(.*[/.])?(node|host)-?(name|id)?|metadata\.name", re.IGNORECASE)
+"""The drivers of local volumes identify a node with their own keys, such as ``topology.topolvm.io/node``."""
+
+
+class NewNodes:
+    def __init__(self, inventory: Inventory) -> None:
+        self.autoscalers, self._inventory = NodeAutoscalers(inventory), inventory
+        self._zones = {labels_of(node).get(ZONE, "") for node in (*inventory.nodes, *inventory.resting)}
+
+    def offer(self, spec: Object, volumes: Iterable[Object]) -> str:
+        """Says which autoscaler may add a node; empty if none. Each volume is its node affinity as a pod spec."""
+        zonal = [list(map(_zone_rules, _unpinned(volume, _VOLUME_PIN))) for volume in volumes]
+        terms = [list(chain(*parts)) for parts in product(_unpinned(spec, _POD_PIN), *zonal)]
+        if spec.get("nodeName") or not terms:
+            return ""
+        anywhere = {**spec, "nodeSelector": None, "affinity": None}
+        affinity = node_affinity.requiring({"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]})
+        needs = {HOST: anywhere | affinity if all(terms) else anywhere}
+        if not all(any(map(self._has_zone, alternatives)) for alternatives in zonal):
+            needs[ZONE] = anywhere  # it is not enough to enlarge a node group in another zone
+        for name, autoscaler in self.autoscalers.by_name.items():
+            growths = (autoscaler.growth(pod, key, (), 1) for key, pod in needs.items())
+            if all(growth.domains or growth.possibly for growth in growths) or autoscaler.has_unknown_groups:
+                return f"{name} may add nodes"
+        return self.autoscalers.forbidden
+
+    def resizing(self, nodes: Iterable[str]) -> str:
+        """Says what may free reserved CPU and memory on one of these nodes; empty if none is resizable."""
+        return next(filter(None, map(self._resizable.get, nodes)), "")
+
+    @cached_property
+    def _resizable(self) -> dict[str, str]:
+        kinds = ((pod, node_bound_pods.kind_of(pod)) for pod in self._inventory.objects("", "Pod"))
+        return {pod["spec"].get("nodeName", ""): kind.shrinking for pod, kind in kinds if kind and kind.shrinking}
+
+    def _has_zone(self, term: Term) -> bool:
+        return any(all(node_affinity.holds(rule, {ZONE: zone}) for rule in term) for zone in self._zones)
+
+
+def _unpinned(spec: Object, pin: re.Pattern[str]) -> list[Term]:
+    """The terms that do not list nodes by name."""
+    terms = node_affinity.terms(spec)
+    return [term for term in terms if not any(r["operator"] == "In" and pin.fullmatch(r["key"]) for r in term)]
+
+
+def _zone_rules(term: Term) -> Term:
+    """A CSI driver sets its topology labels after a node has joined, so a node pool decides only the zone."""
+    return [{**rule, "key": ZONE} for rule in term if rule["key"].endswith("/zone") and all(rule.get("values") or ())]

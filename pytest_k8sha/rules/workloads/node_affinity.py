@@ -1,0 +1,88 @@
+"""Node selectors and required node affinity, as the scheduler evaluates them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.selectors import selects, text
+from pytest_k8sha.rules.workloads.objects import labels_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+NODE_NAME = "metadata.name"
+"""The key of a requirement of ``matchFields``."""
+
+
+def matches(pod_spec: Mapping[str, Any], node: Mapping[str, Any]) -> bool:
+    """Whether the node has all labels of the ``nodeSelector``, and matches one term of the required affinity."""
+    labels = labels_of(node)
+    if not (pod_spec.get("nodeSelector") or {}).items() <= labels.items():
+        return False
+    required = _required(pod_spec)
+    if not required:
+        return True
+    values = {"matchExpressions": labels, "matchFields": {NODE_NAME: node["metadata"]["name"]}}
+    for term in required.get("nodeSelectorTerms") or []:
+        results = [holds(requirement, values[key]) for key in values for requirement in term.get(key) or []]
+        if results and all(results):  # an empty term matches no node
+            return True
+    return False
+
+
+def terms(pod_spec: Mapping[str, Any]) -> list[list[Mapping[str, Any]]]:
+    """The ``nodeSelector`` and the required affinity as alternatives, each a list of requirements."""
+    labels = pod_spec.get("nodeSelector") or {}
+    selector: list[Mapping[str, Any]] = [{"key": k, "operator": "In", "values": [v]} for k, v in labels.items()]
+    required = _required(pod_spec)
+    if not required:
+        return [selector]
+    alternatives = [
+        [*(term.get("matchExpressions") or []), *(term.get("matchFields") or [])]
+        for term in required.get("nodeSelectorTerms") or []
+    ]
+    return [[*selector, *requirements] for requirements in alternatives if requirements]
+
+
+def requiring(selector: Mapping[str, Any]) -> dict[str, Any]:
+    """A pod spec that has only this required node affinity."""
+    return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector}}}
+
+
+def only_value(pod_spec: Mapping[str, Any], keys: Collection[str]) -> str:
+    """The one value that every term requires for one of these keys, whatever the cluster's nodes are; else empty."""
+    values: set[str] = set()
+    for term in terms(pod_spec):
+        allowed = [set(r.get("values") or ()) for r in term if r.get("key") in keys and r.get("operator") == "In"]
+        if not allowed:
+            return ""
+        values |= set.intersection(*allowed)
+    return str(values.pop()) if len(values) == 1 else ""
+
+
+def describe(pod_spec: Mapping[str, Any]) -> dict[str, str]:
+    """The requirements as text, by their field in the pod spec."""
+    fields = {}
+    if selector := pod_spec.get("nodeSelector"):
+        fields["nodeSelector"] = text(selector)
+    if _required(pod_spec):
+        alternatives = terms({"affinity": pod_spec["affinity"]})
+        fields["affinity.nodeAffinity"] = " or ".join(text({"matchExpressions": term}) for term in alternatives)
+    return fields
+
+
+def _required(pod_spec: Mapping[str, Any]) -> Mapping[str, Any]:
+    affinity = (pod_spec.get("affinity") or {}).get("nodeAffinity") or {}
+    return affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}
+
+
+def holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
+    """Whether labels meet one requirement."""
+    operator = requirement.get("operator")
+    if operator not in {"Gt", "Lt"}:
+        return selects({"matchExpressions": [requirement]}, labels)
+    try:
+        actual, bound = int(labels[requirement["key"]]), int(requirement["values"][0])
+    except (LookupError, ValueError):
+        return False
+    return actual > bound if operator == "Gt" else actual < bound

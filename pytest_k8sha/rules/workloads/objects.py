@@ -1,0 +1,57 @@
+"""The accessors that workload rules use: those of `clusters.kube.objects`, and the age and name of an object."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    controller,
+    group_of,
+    is_ready,
+    is_serving,
+    is_terminated,
+    labels_of,
+    owner_of,
+    value_at,
+)
+from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core import clock
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+__all__ = [
+    "Object", "age", "annotations_of", "budget_selects", "controller", "display_name", "group_of", "is_ready",
+    "is_serving", "is_terminated", "labels_of", "newest", "owner_of", "subject", "value_at",
+]  # fmt: skip
+
+Object = dict[str, Any]
+
+
+def newest(objects: list[Object]) -> Object:
+    """The object that was created last."""
+    return max(objects, key=lambda obj: obj["metadata"].get("creationTimestamp", ""))
+
+
+def budget_selects(budget: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
+    """Whether a PodDisruptionBudget selects a pod, by the metadata of the pod."""
+    selector = (budget.get("spec") or {}).get("selector")
+    return budget["metadata"].get("namespace") == pod.get("namespace") and selects(selector, pod.get("labels") or {})
+
+
+def age(moment: str) -> float:
+    """The seconds since a timestamp of the API."""
+    return clock.epoch() - datetime.fromisoformat(moment).timestamp()
+
+
+def subject(obj: Mapping[str, Any]) -> str:
+    """``Kind namespace/name``."""
+    meta = obj["metadata"]
+    return f"{obj.get('kind', '')} {meta.get('namespace', '')}/{meta['name']}"
+
+
+def display_name(obj: Mapping[str, Any]) -> str:
+    """Like `subject`, but ``Kind name`` for a cluster-scoped object."""
+    return subject(obj).replace(" /", " ", 1)

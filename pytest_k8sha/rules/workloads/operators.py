@@ -1,0 +1,92 @@
+"""Known operators: the fields of their resources, and how they handle a drain. Other operators need no entry."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.workloads.objects import group_of, value_at
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from pytest_k8sha.rules.workloads.indexes import Indexes
+    from pytest_k8sha.rules.workloads.workload import Workload
+
+
+@dataclass(frozen=True)
+class WorkloadOperator:
+    """An operator that runs pods. Its mappings are keyed by the API group and kind of a custom resource."""
+
+    fields: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
+    """The path in the custom resource for ``replicas``, and for fields of the pod or of its main container."""
+    pod_lists: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """The path of the list of pods, for a resource that declares each pod instead of a replica count."""
+    drain_handling: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """How the operator moves pods that its own PodDisruptionBudget protects, as a sentence for the report."""
+    temporary_labels: tuple[str, ...] = ()
+    """Labels that its pods have only during an operation."""
+    owner_by_labels: Callable[[Mapping[str, str]], Mapping[str, Any]] | None = None
+    """Returns a reference to the owner that the labels of a pod name; empty for other pods."""
+    remedy_prefixes: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """Where to apply a remedy, if not in the custom resource itself. ``{name}`` stands for the resource's name."""
+    scaled_to_zero: Callable[[Indexes, Workload], str] | None = None
+    """Returns why the operator keeps a workload at 0 replicas; empty if it does not."""
+    node_agents: tuple[tuple[str, str], ...] = ()
+    """The resources whose pods serve one node, and never move to another."""
+
+
+WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint("workload_operators")
+
+
+def kind_of(obj: Mapping[str, Any]) -> tuple[str, str]:
+    """The API group and kind of an object or of an owner reference."""
+    return group_of(obj), str(obj.get("kind", ""))
+
+
+def fields_of(obj: Mapping[str, Any]) -> Mapping[str, str]:
+    """Returns `WorkloadOperator.fields` for a custom resource or an owner reference; empty for an unknown kind."""
+    kind = kind_of(obj)
+    return next((operator.fields[kind] for operator in WORKLOAD_OPERATORS if kind in operator.fields), {})
+
+
+def listed_pods(obj: Mapping[str, Any]) -> int | None:
+    """Returns the number of pods that a resource lists one by one; None for any other object."""
+    kind = kind_of(obj)
+    pods = next((value_at(obj, entry.pod_lists[kind]) for entry in WORKLOAD_OPERATORS if kind in entry.pod_lists), None)
+    return len(pods) if pods else None
+
+
+def owner_by_labels(labels: Mapping[str, str]) -> Mapping[str, Any]:
+    """Returns a reference to the owner of pods whose operator names it in a label, not in an owner reference."""
+    owners = (operator.owner_by_labels(labels) for operator in WORKLOAD_OPERATORS if operator.owner_by_labels)
+    return next(filter(None, owners), {})
+
+
+def is_temporary_label(key: str) -> bool:
+    """Whether an operator sets this label on pods only during an operation."""
+    return any(key in operator.temporary_labels for operator in WORKLOAD_OPERATORS)
+
+
+def is_node_agent(owner: Mapping[str, Any]) -> bool:
+    return any(kind_of(owner) in operator.node_agents for operator in WORKLOAD_OPERATORS)
+
+
+def drain_handling(owner: Mapping[str, Any]) -> str:
+    """Describes how the owner of a PodDisruptionBudget moves the pods that it protects; empty if that is unknown."""
+    kind = kind_of(owner)
+    return next((entry.drain_handling[kind] for entry in WORKLOAD_OPERATORS if kind in entry.drain_handling), "")
+
+
+def remedy_prefix(owner: Mapping[str, Any]) -> str:
+    """Returns `WorkloadOperator.remedy_prefixes` for an owner reference, with its name; empty for other kinds."""
+    kind = kind_of(owner)
+    prefixes = (entry.remedy_prefixes[kind] for entry in WORKLOAD_OPERATORS if kind in entry.remedy_prefixes)
+    return next(prefixes, "").format(name=owner.get("name"))
+
+
+def scaled_to_zero(indexes: Indexes, workload: Workload) -> str:
+    """Returns why an operator keeps a workload at 0 replicas; empty if none does."""
+    reasons = (entry.scaled_to_zero(indexes, workload) for entry in WORKLOAD_OPERATORS if entry.scaled_to_zero)
+    return next(filter(None, reasons), "")

@@ -1,0 +1,37 @@
+"""The ready replicas of a Deployment that may just have been created."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.wait import eventually
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.workloads.objects import Object
+
+START = 60.0
+"""Seconds after its creation in which a Deployment is still starting."""
+
+
+def ready_replicas(cluster: Cluster, deployment: Object) -> int:
+    """Waits for the pods of a new Deployment, as a run right after an installation must. Otherwise sends no request."""
+    metadata, desired = deployment["metadata"], deployment["spec"].get("replicas", 1)
+    ready: int = value_at(deployment, "status.readyReplicas") or 0
+    age = (clock.wall() - datetime.fromisoformat(metadata["creationTimestamp"])).total_seconds()
+
+    def is_ready() -> bool:
+        nonlocal ready
+        current = cluster.resource("apps/v1", "Deployment").get(name_of(deployment), metadata["namespace"])
+        ready = value_at(current, "status.readyReplicas") or 0
+        return bool(ready >= desired)
+
+    if ready < desired and age < START:
+        with suppress(WaitTimeout):
+            eventually(is_ready, what=f"Deployment {name_of(deployment)} is ready", timeout=START - max(age, 0.0))
+    return ready

@@ -1,0 +1,151 @@
+"""Rules over replica counts and the Service of a StatefulSet."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import remedies, scale_to_zero, shared_claims, unmanaged_pods
+from pytest_k8sha.rules.workloads.autoscalers import WARM_UP, autoscalers
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
+from pytest_k8sha.rules.workloads.fixes import services as service_fixes
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, RuleResult
+from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.selector_targets import selectors
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+__all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services"]
+
+
+@check(
+    "AVL-WRK-001",
+    "No workload depends on a single replica",
+    severity="high",
+    impact="observe",
+    why="A single replica causes an outage during every node failure, drain and update.",
+    remedy="Run two or more replicas; a program that must run alone needs leader election, or a documented exception.",
+    controls=REDUNDANCY,
+)
+def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, replicas(inventory, 2), replica_fixes.fix))
+
+
+@check(
+    "AVL-WRK-002",
+    "Every workload has three replicas, so that one may fail while another is drained",
+    severity="low",
+    impact="observe",
+    why="With two replicas, a failure during an update or a drain leaves no replica.",
+    remedy="Run three replicas, one in each zone.",
+    controls=REDUNDANCY,
+)
+def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
+
+
+def replicas(inventory: Inventory, least: int) -> Iterator[RuleResult]:
+    """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too."""
+    for workload in inventory.scalable:
+        exemption, scaler = inventory.redundancy_exemption(workload), inventory.indexes.autoscaler_of(workload)
+        if exemption and (exemption != SINGLE_WORKER or least > 2):
+            yield RuleResult(str(workload), None, exemption)
+            continue
+        if reason := scale_to_zero.unread_minimum(inventory.indexes, scaler):
+            yield RuleResult(str(workload), None, reason, open=True)
+            continue
+        minimum = inventory.wanted(workload)
+        note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
+        yield RuleResult(
+            str(workload),
+            ok=minimum >= least,
+            seen=f"{minimum} replica{'s' if minimum != 1 else ''}{note}"
+            + (f" ({workload.counted})" if workload.counted else ""),
+            rule=f"a service has {least} replicas or more",
+            remedy=_more_replicas(inventory, workload, scaler, least),
+            field="spec.replicas",
+            code="single-replica" if least == 2 else "too-few-replicas",
+        )
+    yield from unmanaged_pods.left_out(inventory)
+
+
+def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | None, least: int) -> str:
+    if scaler is not None and (source := scale_to_zero.source_of(scaler)):
+        remedy = f"set {source.minimum_field}: {least} in {source}"
+    elif scaler is not None:
+        remedy = remedies.for_object(scaler, f"set the autoscaler's spec.minReplicas: {least}")
+    elif scaled := scale_to_zero.scaler_of(workload):
+        remedy = scaled[0].minimum_remedy.format(replicas=least)
+    elif workload.operator:
+        return remedies.for_workload(workload, f"set spec.replicas: {least}")
+    else:
+        remedy = f"set spec.replicas: {least}"
+        if workload.kind == "Deployment" and workload.replicas == 1 and not inventory.gets_requests(workload):
+            remedy += ", or spec.strategy.type: Recreate for a worker that must not run twice"
+    return shared_claims.qualified(workload, remedy)
+
+
+@check(
+    "AVL-STS-001",
+    "Every StatefulSet names a headless Service that selects its pods",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Without the headless Service the members of a database cannot resolve each other's names, and a failover "
+        "finds no new primary."
+    ),
+    remedy="Create the headless Service that spec.serviceName names.",
+    controls=REDUNDANCY,
+)
+def check_headless_services(inventory: Inventory, judge: Judge) -> None:
+    require([workload for workload in inventory.workloads if workload.kind == "StatefulSet"], "StatefulSet")
+    report(judge, with_fixes(inventory, stateful_services(inventory), service_fixes.fix_headless))
+
+
+@remedies.for_any_kind
+def stateful_services(inventory: Inventory) -> Iterator[RuleResult]:
+    """The ``serviceName`` of each StatefulSet is a headless Service that selects its pods, so that their
+    names resolve."""
+    services = {(s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services}
+    for workload in inventory.workloads:
+        if workload.kind != "StatefulSet" or workload.derived:
+            continue
+        name = workload.spec.get("serviceName") or ""
+        governing, code = services.get((workload.namespace, name)), ""
+        headless = f"with spec.clusterIP: None and spec.selector {text(workload.labels)}"
+        remedy = (
+            f"create a new Service {headless}, and name it in spec.serviceName; that field is immutable, so delete the "
+            "StatefulSet with --cascade=orphan, apply it again, and restart its pods"
+        )
+        if not name:
+            observation, code = "no serviceName: its pods have no DNS records", "missing-service-name"
+        elif governing is None:
+            observation, code = f"serviceName {name}: there is no such Service", "missing-service"
+            remedy = f"create the Service {name} {headless}"
+        elif (governing.get("spec") or {}).get("clusterIP") != "None":
+            observation = f"serviceName {name}: the Service is not headless, so its pods have no DNS records"
+            code = "service-not-headless"
+        elif governing not in inventory.services_of(workload):
+            observation = f"serviceName {name}: the Service selects {text(governing['spec'].get('selector'))}"
+            remedy, code = f"set spec.selector of Service {name} to {text(workload.labels)}", "selector-mismatch"
+        else:
+            observation = f"headless Service {name}"
+        if code == "missing-service-name" and inventory.is_single_worker(workload):
+            yield RuleResult(str(workload), None, SINGLE_WORKER)
+            continue
+        yield RuleResult(
+            str(workload),
+            ok=not code,
+            seen=observation,
+            rule="the serviceName of a StatefulSet is a headless Service that selects its pods",
+            remedy=remedy,
+            field="spec.serviceName",
+            code=code,
+        )

@@ -1,0 +1,87 @@
+"""Directs a remedy to the object that users edit: an operator reverts changes to the objects that it generates."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from functools import wraps
+from typing import TYPE_CHECKING, Concatenate, ParamSpec
+
+from pytest_k8sha.rules.workloads import operators, scale_to_zero
+from pytest_k8sha.rules.workloads.objects import owner_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult, Workload
+
+P = ParamSpec("P")
+
+_NAME = re.compile(r"\S+ \S+( \([^)]*\))?")
+_FIELD = re.compile(r"spec\.template\.spec\.((?:containers|initContainers)\[[^\]]*\]\.)?(\w+)|spec\.(replicas)\b")
+
+
+def for_workload(workload: Workload, remedy: str) -> str:
+    """Adapts a remedy that was written for a Deployment to a workload of any kind."""
+    if workload.template_source and "spec.template" in remedy:
+        remedy = f"{remedy} (the template is in {workload.template_source})"
+    operator = workload.operator
+    if not operator or not remedy:
+        return remedy
+    if prefix := operators.remedy_prefix(operator):
+        return f"{prefix}: {remedy}"
+    fields = dict(operators.fields_of(operator)) if workload.derived else {}
+    if workload.derived and workload.replicas_field:
+        fields["replicas"] = workload.replicas_field
+    main = f"[name={workload.default_containers[0].get('name')}]" if workload.containers else ""
+
+    def translate(match: re.Match[str]) -> str:
+        container, name = match[1] or "", match[2] or match[3]
+        if name in fields and (not container or main in container):
+            return fields[name]
+        return "the replica count" if match[3] else f"the pods' {container}{name}"
+
+    remedy = _FIELD.sub(translate, remedy)
+    return f"change {operator['kind']} {operator['name']}, from which its operator generates the pods: {remedy}"
+
+
+def for_object(obj: Object, remedy: str) -> str:
+    """Adapts a remedy to a Service, budget or autoscaler that its owner may have generated."""
+    owner = owner_of(obj)
+    if not owner:
+        return remedy
+    return f"change {owner.get('kind')} {owner.get('name')}, from which this {obj.get('kind')} is generated: {remedy}"
+
+
+def for_autoscaler(scaler: Object, remedy: str) -> str:
+    """Adapts a remedy to the source of a generated autoscaler, because its generator would revert a direct change."""
+    source = scale_to_zero.source_of(scaler)
+    if not source:
+        return remedy
+    for field, source_field in source.generator.fields.items():
+        remedy = remedy.replace(field, source_field)
+    return remedy if "spec.template" in remedy or "webhook" in remedy else f"in {source}, {remedy}"
+
+
+def workload_of(inventory: Inventory, result: RuleResult) -> Workload | None:
+    """The workload with which the subject of a result begins."""
+    name = _NAME.match(result.subject)
+    return inventory.indexes.by_name.get(name[0]) if name else None
+
+
+def for_any_kind(
+    rule: Callable[Concatenate[Inventory, P], Iterable[RuleResult]],
+) -> Callable[Concatenate[Inventory, P], Iterator[RuleResult]]:
+    """Decorates a rule whose subjects begin with a workload: applies `for_workload` to each remedy."""
+
+    @wraps(rule)
+    def adapted(inventory: Inventory, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[RuleResult]:
+        for result in rule(inventory, *args, **kwargs):
+            workload = workload_of(inventory, result) if result.ok is False else None
+            if workload is not None and (workload.operator or workload.template_source):
+                elsewhere = workload.template_source and result.field.startswith("spec.template")
+                field = "spec.workloadRef" if elsewhere else result.field
+                result = replace(result, remedy=for_workload(workload, result.remedy), field=field)
+            yield result
+
+    return adapted

@@ -1,0 +1,256 @@
+"""Checks that look at one object at a time. They run on a cluster, and on manifests in ``k8sha lint``."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial, reduce
+from inspect import Parameter, Signature
+from typing import TYPE_CHECKING, Any, Self
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.objects import display_name
+from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.objects import Object
+
+    FixBuilder = Callable[[Cluster, Object, "Problem"], Fix | None]
+    """Returns the fix for a problem if that depends on other objects, such as the nodes; None if no fix is safe."""
+
+ATTRIBUTE = "__k8sha_resource_rule__"
+
+
+class Problem(str):
+    """The message of a problem with an object.
+
+    ``code`` is the cause code, which identifies the finding from run to run. ``field`` is a path such as
+    ``spec.pools[0].size``, from which the linter gets the line. ``remedy`` replaces the remedy of the check.
+
+    ``patch`` is a JSON merge patch of the object that resolves the problem. It becomes the finding's fix, so give one
+    only if it needs no decision and is safe on a running system. ``effect`` states its side effects in a clause.
+    """
+
+    __slots__ = ("code", "effect", "field", "patch", "remedy")
+    code: str
+    field: str
+    remedy: str
+    patch: dict[str, Any]
+    effect: str
+
+    def __new__(
+        cls,
+        message: str,
+        code: str = "",
+        field: str = "",
+        *,
+        remedy: str = "",
+        patch: dict[str, Any] | None = None,
+        effect: str = "",
+    ) -> Self:
+        if patch is not None and not isinstance(patch, dict):
+            raise UsageError(
+                "the patch of a Problem must be a dict, as for `kubectl patch --type merge`", value=repr(patch)
+            )
+        problem = super().__new__(cls, message)
+        problem.code, problem.field, problem.remedy = code, field, remedy
+        problem.patch, problem.effect = (
+            json.loads(json.dumps(patch or {})),
+            effect,
+        )  # the record must be able to store it
+        return problem
+
+
+def describe_patch(patch: Mapping[str, Any]) -> str:
+    """Returns a merge patch in words, such as ``Set spec.replicas to 2``."""
+    text = " and ".join(
+        f"remove {'.'.join(path)}" if value is None else f"set {'.'.join(path)} to {json.dumps(value)}"
+        for path, value in _leaves(patch)
+    )
+    return text[:1].upper() + text[1:]
+
+
+def _leaves(patch: Mapping[str, Any], path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
+    for key, value in patch.items():
+        yield from _leaves(value, (*path, key)) if isinstance(value, dict) and value else [((*path, key), value)]
+
+
+def _merged(first: dict[str, Any], second: dict[str, Any]) -> dict[str, Any]:
+    """Returns one patch that makes both changes. Raises `ValueError` if they contradict each other."""
+    merged = dict(first)
+    for key, value in second.items():
+        if isinstance(value, dict) and isinstance(merged.get(key), dict):
+            merged[key] = _merged(merged[key], value)
+        elif merged.setdefault(key, value) != value:
+            raise ValueError(key)
+    return merged
+
+
+def fix_for(obj: Object, problem: Problem, build: Callable[[Object, Problem], Fix | None] | None = None) -> Fix | None:
+    """Returns the problem's patch as a fix, or else the result of ``build``. If that cannot read what it needs, there
+    is no fix, and the finding stays."""
+    if problem.patch:
+        summary = "; ".join(filter(None, [describe_patch(problem.patch), problem.effect.rstrip(".")]))
+        return Fix(f"{summary}.", (changes.patch(obj, problem.patch, "merge"),))
+    try:
+        return build(obj, problem) if build else None
+    except K8shaError:
+        return None
+
+
+def combine(problems: Iterable[str], remedy: str) -> list[Problem]:
+    """Returns one `Problem` that joins all the problems of an object; an empty list if there is none. ``remedy``
+    applies to the problems that have no remedy of their own. It has a patch only if each of them has one."""
+    messages = list(problems)
+    coded = [message for message in messages if isinstance(message, Problem)]
+    code = ",".join(dict.fromkeys(problem.code for problem in coded if problem.code))
+    remedies = "; ".join(dict.fromkeys(problem.remedy or remedy for problem in coded))
+    patch, effect = None, "; ".join(dict.fromkeys(problem.effect for problem in coded if problem.effect))
+    if len(coded) == len(messages) and all(problem.patch for problem in coded):
+        with suppress(ValueError):
+            patch = reduce(_merged, (problem.patch for problem in coded), dict[str, Any]())
+    return (
+        [Problem("; ".join(messages), code, remedy=remedies or remedy, patch=patch, effect=effect)] if messages else []
+    )
+
+
+@dataclass(frozen=True)
+class ResourceRule:
+    """The function of a `resource_check`, with the kind that it applies to."""
+
+    api_version: str
+    kind: str
+    problems: Callable[[Object], Iterable[str] | None]
+    rule: str = ""
+
+    def evaluate(
+        self, obj: Object, build_fix: Callable[[Object, Problem], Fix | None] | None = None
+    ) -> list[RuleResult]:
+        """Returns one failed result for each problem of the object, or one passed result.
+
+        If the function raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
+        the linter has no schema for custom resources, so a field can be missing or have any type.
+        """
+        name = display_name(obj)
+        results = []
+        try:
+            for message in self.problems(obj) or ():
+                problem = message if isinstance(message, Problem) else Problem(message)
+                results.append(
+                    RuleResult(
+                        name,
+                        ok=False,
+                        seen=str(problem),
+                        rule=self.rule,
+                        remedy=problem.remedy,
+                        field=problem.field,
+                        code=problem.code,
+                        fix=fix_for(obj, problem, build_fix),
+                    )
+                )
+        except NotEvaluated as reason:
+            results.append(RuleResult(name, ok=None, seen=str(reason)))
+        except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
+            # These two name a field or a type. Any other error may quote a value.
+            detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
+            observation = f"the check raised {type(error).__name__}: {detail}"
+            results.append(RuleResult(name, ok=None, seen=observation, open=True))
+        return results or [RuleResult(name, ok=True, seen="no problems found", rule=self.rule)]
+
+
+def resource_check(
+    id: str,  # noqa: A002 - the same name as in `check`
+    title: str,
+    *,
+    api_version: str,
+    kind: str,
+    severity: str,
+    why: str = "",
+    remedy: str = "",
+    controls: Sequence[str] = (),
+    plural: str = "",
+    rule: str = "",
+    all_namespaces: bool = False,
+    needs_status: bool = False,
+    fix: FixBuilder | None = None,
+) -> Callable[[Callable[[Object], Iterable[str] | None]], Callable[[Cluster, Judge], None]]:
+    """Turns a function that yields each `Problem` of a custom resource into a read-only check.
+
+    On a cluster, the check evaluates the objects of the kind in the namespaces of ``--k8sha-namespace``, or in all if
+    none is given. Cluster-scoped objects are always evaluated. Set ``all_namespaces`` for a kind that serves the
+    workloads of other namespaces, such as the volumes of a storage system.
+
+    ``k8sha lint`` runs the function on each manifest with this ``api_version`` and ``kind``. A manifest has no status
+    and no defaults: set ``needs_status`` if the function can run only on a cluster.
+
+    ``plural`` is the name of the resource, if it is not the regular English plural of the kind. ``rule`` replaces the
+    title as the requirement that a finding states. ``fix`` is called with the cluster, the object and each problem
+    that has no patch, and returns a `Fix` or None. The other arguments are those of `check`.
+    """
+    group, _, version = api_version.partition("/")
+    if "." not in group or not version:
+        raise UsageError("api_version must be GROUP/VERSION, such as cache.example.com/v1", value=api_version)
+    declare = check(
+        id,
+        title,
+        severity=severity,
+        impact="observe",
+        why=why,
+        remedy=remedy,
+        controls=controls,
+        requires=[f"kind:{plural or _plural(kind)}.{group}"],
+    )
+
+    def decorate(function: Callable[[Object], Iterable[str] | None]) -> Callable[[Cluster, Judge], None]:
+        resource_rule = ResourceRule(api_version, kind, function, rule)
+
+        def run(cluster: Cluster, judge: Judge, request: Any = None) -> None:
+            objects = cluster.resource(api_version, kind).list()
+            if namespaces := selected_namespaces(request) if request else []:
+                objects = [obj for obj in objects if obj["metadata"].get("namespace", "") in {"", *namespaces}]
+            require(objects, f"{kind} in {', '.join(sorted(namespaces))}" if namespaces else kind)
+            for obj in objects:
+                report(judge, resource_rule.evaluate(obj, partial(fix, cluster) if fix else None))
+
+        if not all_namespaces:  # pytest fills only parameters without a default; a direct call may omit ``request``
+            names = ("cluster", "judge", "request")
+            vars(run)["__signature__"] = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in names])
+
+        # Not functools.wraps: pytest would follow __wrapped__, and take the function's parameter for a fixture.
+        for name in ("__module__", "__name__", "__qualname__", "__doc__"):
+            setattr(run, name, getattr(function, name))
+        if not needs_status:
+            setattr(run, ATTRIBUTE, resource_rule)
+        return declare(run)
+
+    return decorate
+
+
+def resource_rule_of(function: Any) -> ResourceRule | None:
+    """Returns the rule that `resource_check` attached to a check for the linter; None for any other check."""
+    rule = getattr(function, ATTRIBUTE, None)
+    return rule if isinstance(rule, ResourceRule) else None
+
+
+def selected_namespaces(request: Any) -> list[str]:
+    """Returns the fixture ``namespaces``, which `Cluster.check` also sets, or else the option that it is read from."""
+    try:
+        return list(request.getfixturevalue("namespaces"))
+    except LookupError:  # only the availability suite defines the fixture
+        return list(request.config.getoption("k8sha_namespace") or request.config.getini("k8sha_namespaces"))
+
+
+def _plural(kind: str) -> str:
+    singular = kind.lower()
+    if singular.endswith("y") and not singular.endswith(("ay", "ey", "oy", "uy")):
+        return f"{singular[:-1]}ies"
+    return f"{singular}es" if singular.endswith(("s", "x", "ch", "sh")) else f"{singular}s"

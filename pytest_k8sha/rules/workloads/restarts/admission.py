@@ -1,0 +1,230 @@
+"""Whether admission control would accept the next pod of a workload."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import clock, commands
+from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.rules.workloads import admission_requests, pod_quotas
+from pytest_k8sha.rules.workloads.objects import age, labels_of, newest, value_at
+from pytest_k8sha.rules.workloads.restarts import pod_security, policies, resource_bounds
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+
+    from pytest_k8sha.rules.workloads.admission_requests import Request
+    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
+    from pytest_k8sha.rules.workloads.results import RuleResult
+
+ENFORCE = "pod-security.kubernetes.io/enforce"
+POLICY = "ValidatingAdmissionPolicy"
+DRY_RUN_TIMEOUT = 240
+"""Seconds for all dry runs of a check. A webhook that hangs delays each of them."""
+LABEL_DELAY = 60
+"""Seconds after which every API server is assumed to enforce a new namespace label."""
+
+_DENIER = re.compile(rf"""({POLICY}|webhook) ['"]([^'"]+)['"].*? denied (?:the )?request:? ?(.*)""", re.DOTALL)
+_WITHHELD = "its message is not recorded, because it can quote secret values"
+_READS_USER = re.compile(r"\b(userInfo|authorizer)\b")
+
+
+@dataclass
+class Admission:
+    """The admission control of a cluster with version 1.``minor``.
+
+    ``dry_run`` submits a pod without storing it; it is None if the impact ceiling does not allow that.
+    """
+
+    lookup: Lookup
+    minor: int
+    dry_run: Callable[[Object], Object] | None = None
+    is_copy: bool = False
+    relaxed: Collection[str] = ()
+    """The policies that a copy does not enforce, because they read values that it lacks."""
+    _deadline: clock.Deadline = field(default_factory=lambda: clock.Deadline(DRY_RUN_TIMEOUT), init=False)
+
+    def built_in(self, pod: NextPod) -> Iterator[RuleResult]:
+        """Check Pod Security, LimitRanges and ResourceQuotas."""
+        rejections = [*self._pod_security(pod), *_limit_ranges(pod)]
+        if rejections and not self.is_copy and self._server_denial(pod) == "":
+            rejections = []  # the server knows its exemptions, and what webhooks inject today
+        quotas = self.lookup.by_name("ResourceQuota", pod.namespace).values()
+        if reason := pod_quotas.rejection(quotas, pod.pod, removed=[newest(pod.pods)] if pod.pods else []):
+            remedy = "set that value in the pod template" if " requires " in reason else "raise that quota"
+            rejections.append(pod.failed("quota", f"a replacement pod is rejected: {reason}", remedy))
+        for rejection in rejections:
+            yield self._unless_mutated(pod, rejection)
+        if not rejections:
+            yield pod.passed("Pod Security, LimitRanges and ResourceQuotas admit a replacement pod")
+
+    def configured(self, pod: NextPod) -> Iterator[RuleResult]:
+        """Check ValidatingAdmissionPolicies and validating webhooks. Those that cannot be evaluated are named."""
+        request = self._request(pod)
+        enforced = policies.bound(self.lookup, POLICY, request, self.relaxed)
+        bound = {f"{POLICY} {policy['metadata']['name']}": policy for policy in enforced}
+        webhooks = self._webhooks("Validating", request)
+        if self.dry_run and not self.is_copy:  # an injector can reject a pod too
+            webhooks += self._webhooks("Mutating", request)
+        denials = {name: policies.denial(policy, request) for name, policy in bound.items()} | dict.fromkeys(webhooks)
+        # A dry run is not sent by the pod's controller, so it cannot decide policies that depend on the user.
+        by_user = {name for name, policy in bound.items() if _READS_USER.search(str(policy["spec"]))}
+        answer = self._server_denial(pod) if denials else None
+        if answer == "":
+            denials |= dict.fromkeys(denials.keys() - by_user, "")
+        elif (match := _DENIER.search(answer or "")) and f"{match[1]} {match[2]}" not in by_user:
+            name = f"{match[1]} {match[2]}"
+            fixed = map(policies.message, value_at(bound.get(name), "spec.validations") or ())
+            denials[name] = next((text for text in fixed if text == match[3].strip()), denials.get(name) or _WITHHELD)
+        if self.is_copy:
+            redacted = bound.keys() & {f"{POLICY} {name}" for name in self.relaxed}
+            denials |= dict.fromkeys([*redacted, *webhooks])
+        for name, message in denials.items():
+            if message:
+                code, observation = f"denied:{name.replace(' ', '/')}", f"{name} denies a new pod: {message}"
+                command = _message_command(pod) if message == _WITHHELD else ""
+                result = pod.failed(code, observation, "", f"make the pod template comply with {name}{command}")
+                yield self._unless_mutated(pod, result)
+        if undecided := sorted(name for name, message in denials.items() if message is None):
+            yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
+        elif not any(denials.values()):
+            yield pod.passed(
+                f"admitted by {', '.join(denials)}" if denials else "no admission policy applies to its pods"
+            )
+
+    def mutators(self, pod: NextPod) -> list[str]:
+        """The webhooks and policies that may change the pod."""
+        request = self._request(pod)
+        bound = policies.bound(self.lookup, "MutatingAdmissionPolicy", request)
+        return [*self._webhooks("Mutating", request), *(policy["metadata"]["name"] for policy in bound)]
+
+    def admitted_spec(self, pod: NextPod) -> Object | None:
+        """The spec that mutating admission produces today; None if no dry run shows it."""
+        if self.dry_run is None or self.is_copy or self._deadline.passed:
+            return None
+        try:
+            return dict(self.dry_run(_submitted(pod, mutated=False))["spec"])
+        except ApiError:
+            return None
+
+    @property
+    def hint(self) -> str:
+        """What the user can do about a result that only a dry run decides."""
+        if self.dry_run and not self.is_copy:
+            return "a dry run as this user did not decide it"
+        return f"with ceiling=rehearse{' on the source' if self.is_copy else ''}, the API server decides in a dry run"
+
+    def _namespace(self, pod: NextPod) -> Object:
+        if namespace := self.lookup.find("Namespace", pod.namespace):
+            return namespace
+        raise Inconclusive(f"namespace {pod.namespace} was not found")
+
+    def _request(self, pod: NextPod) -> Request:
+        request = admission_requests.to_create(pod.pod, self._namespace(pod))
+        if request.obj:  # only the name is unknown, so has() can decide whether labels and annotations exist
+            name = pod.sample["metadata"]["name"] if pod.sample else f"{pod.workload.name}-0"
+            request.obj["metadata"] = {**pod.pod["metadata"], "name": name, "uid": pod.workload.uid}
+        return request
+
+    def _webhooks(self, phase: str, request: Request) -> list[str]:
+        return [
+            f"webhook {webhook['name']}"
+            for configuration in self.lookup.by_name(f"{phase}WebhookConfiguration").values()
+            for webhook in configuration.get("webhooks") or ()
+            if request.matched_by(webhook) is not False
+        ]
+
+    def _unless_mutated(self, pod: NextPod, result: RuleResult) -> RuleResult:
+        """Without a pod of the current template, it is unknown whether mutating admission corrects a violation."""
+        if pod.sample or result.ok is not False or _reports_rejection(pod):
+            return result
+        mutators = self.mutators(pod)
+        if not mutators or (not self.is_copy and self._server_denial(pod)):
+            return result
+        return pod.unknown(f"unless {' or '.join(mutators)} changes the pod, {result.seen}; {self.hint}")
+
+    def _server_denial(self, pod: NextPod) -> str | None:
+        """Why admission rejects a dry run: empty if it admits the pod, None if it did not decide."""
+        if self.dry_run is None:
+            return None
+        if self._deadline.passed:
+            raise Inconclusive(f"the dry runs took more than {DRY_RUN_TIMEOUT} s; select fewer namespaces")
+        try:
+            self.dry_run(_submitted(pod, mutated=self.is_copy))
+        except ApiError as error:
+            if "exceeded quota" in error.message:  # quotas are checked last, and the old pod still counts
+                return ""
+            if _DENIER.search(error.message) or re.search(
+                "violates PodSecurity|failed quota| per (Container|Pod) is", error.message
+            ):
+                return error.message
+            if error.status not in {400, 403, 422}:
+                call = re.search(r'failed calling webhook "[\w.-]+"', error.message)  # the rest can quote its response
+                raise Inconclusive(f"the dry run got status {error.status}{f': {call[0]}' if call else ''}") from None
+            return None
+        return ""
+
+    def _pod_security(self, pod: NextPod) -> Iterator[RuleResult]:
+        namespace = self._namespace(pod)
+        labels = labels_of(namespace)
+        level, version = labels.get(ENFORCE, "privileged"), labels.get(f"{ENFORCE}-version", "latest")
+        minor = min(int(version[3:]), self.minor) if re.fullmatch(r"v1\.\d+", version) else self.minor
+        if not (unmet := pod_security.violations(pod.pod, level, minor)):
+            return
+        # An upgrade of the server can tighten "latest", so only a violation of the first stable version proves this.
+        if (
+            pod.sample
+            and _created_under_label(pod.sample, namespace)
+            and pod_security.violations(pod.pod, level, min(minor, 25))
+        ):
+            yield pod.skipped(
+                f"a pod that violates Pod Security {level} was admitted under that label, so it is exempt"
+            )
+            return
+        yield pod.failed(
+            f"pod-security:{level}",
+            f"Pod Security {level}:{version} of namespace {pod.namespace} rejects a new pod: {'; '.join(unmet)}",
+            "",
+            "set these fields in the pod template, or in the injector of a sidecar, after testing that the image runs "
+            f"with them; until then, only a lower {ENFORCE} label on the namespace lets pods start",
+        )
+
+
+def _limit_ranges(pod: NextPod) -> Iterator[RuleResult]:
+    for limit_range in pod.limit_ranges:
+        if unmet := "; ".join(resource_bounds.violations(limit_range, pod.spec)):
+            name = limit_range["metadata"]["name"]
+            observation = f"LimitRange {name} rejects a new pod: {unmet}"
+            yield pod.failed(f"limit-range:{name}", observation, f"widen LimitRange {name}", "set resources within it")
+
+
+def _message_command(pod: NextPod) -> str:
+    if not pod.sample:
+        return "; to read the message, pass a pod of the template to `kubectl create --dry-run=server`"
+    source = commands.command("kubectl get pod {} -n {} -o json", pod.sample["metadata"]["name"], pod.namespace)
+    return f"; to read the message, run `{source} | kubectl create --dry-run=server -f -`"
+
+
+def _reports_rejection(pod: NextPod) -> bool:
+    conditions = (pod.workload.obj.get("status") or {}).get("conditions") or ()
+    return any(condition.get("reason") == "FailedCreate" for condition in conditions)
+
+
+def _created_under_label(pod: Object, namespace: Object) -> bool:
+    entries = namespace["metadata"].get("managedFields") or ()
+    ages = [age(entry["time"]) for entry in entries if "time" in entry and ENFORCE in str(entry.get("fieldsV1"))]
+    return bool(ages) and age(pod["metadata"]["creationTimestamp"]) + LABEL_DELAY < min(ages)
+
+
+def _submitted(pod: NextPod, *, mutated: bool) -> Object:
+    """The pod that the controller would send. A copy calls no webhook, so it gets the ``mutated`` pod."""
+    source = pod.pod if mutated else pod.template
+    computed = {"priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
+    spec = {key: value for key, value in source["spec"].items() if key not in computed}
+    claims = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in pod.claim_templates]
+    spec["volumes"] = list({volume["name"]: volume for volume in (*claims, *(spec.get("volumes") or ()))}.values())
+    return pod.manifest({"metadata": {**(source.get("metadata") or {}), "labels": labels_of(pod.pod)}}, spec)

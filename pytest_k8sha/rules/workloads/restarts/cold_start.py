@@ -1,0 +1,174 @@
+"""Finds cycles among webhooks, cluster DNS and storage that keep them from starting once all pods are down."""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from functools import cached_property
+from typing import TYPE_CHECKING, NamedTuple
+
+from pytest_k8sha.clusters.kube.selectors import covers
+from pytest_k8sha.rules.workloads import admission_requests
+from pytest_k8sha.rules.workloads.objects import controller, is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.pod_resources import containers
+from pytest_k8sha.rules.workloads.restarts.next_pods import claim_names
+from pytest_k8sha.rules.workloads.results import RuleResult
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+    from pytest_k8sha.rules.workloads.webhooks import Hook
+
+DNS = "cluster DNS"
+_PLUGIN_FOLDER = re.compile(r"/(?:csi-)?plugins/([^/]+\.[^/]+)/?$")
+_SERVICE_ADDRESS = re.compile(r"://[\w.-]+\.svc\b|\.svc(\.[\w.]+)?:\d")
+_ADMITTED = "must be admitted by the webhook of"
+_MOUNTS = "mounts a volume of"
+_MAY_MOUNT = "mounts a volume whose CSI driver may be"
+
+
+class _Need(NamedTuple):
+    relation: str
+    certain: bool = True
+
+
+class ColdStart:
+    """The components that other pods need in order to start, and what each of them needs."""
+
+    def __init__(
+        self, lookup: Lookup, hooks: Sequence[Hook], pods: Sequence[Object], services: Sequence[Object]
+    ) -> None:
+        self._lookup = lookup
+        self._hooks = [hook for hook in hooks if hook.fails and hook.pods]
+        self._pods = [pod for pod in pods if not is_terminated(pod)]
+        self._services = {address: s for s in services if (address := value_at(s, "spec.clusterIP"))}
+        self._members = {hook.place: list(hook.pods) for hook in self._hooks}
+        for pod in self._pods:
+            for component in [DNS] if _is_dns(pod) else self._plugins(pod):
+                self._members.setdefault(component, []).append(pod)
+
+    def results(self, namespaces: Collection[str]) -> Iterator[RuleResult]:
+        """Yield a result for each component in the namespaces, or for all if none is given."""
+        graph: dict[str, dict[str, _Need]] = {}
+        while pending := sorted(self._members.keys() - graph.keys()):  # a volume can add its server as a component
+            graph |= {component: self._common_needs(component) for component in pending}
+        certain = {name: {other: n for other, n in needs.items() if n.certain} for name, needs in graph.items()}
+        for component in graph:
+            namespace = self._members[component][0]["metadata"]["namespace"]
+            if namespaces and namespace not in namespaces:
+                continue
+            if steps := _cycle(certain, component):
+                yield _failure(component, steps, namespace)
+            elif steps := _cycle(graph, component):
+                is_guess = any(relation == _MAY_MOUNT for relation, _ in steps)
+                doubt = "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
+                yield RuleResult(component, None, f"unless {doubt}, {_describe(steps)}", open=True)
+            else:
+                yield RuleResult(component, ok=True, seen="it is not part of a dependency cycle")
+
+    @cached_property
+    def _drivers(self) -> set[str]:
+        """A driver need not have a CSIDriver object."""
+        volumes = self._lookup.by_name("PersistentVolume").values()
+        return {*self._lookup.by_name("CSIDriver"), *filter(None, (value_at(v, "spec.csi.driver") for v in volumes))}
+
+    def _plugins(self, pod: Object) -> list[str]:
+        """The CSI drivers that a pod runs. A plugin of the kubelet that names no driver is known by its DaemonSet."""
+        if controller(pod).get("kind") != "DaemonSet":
+            return []
+        paths = [value_at(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()]
+        names = {match[1] for match in map(_PLUGIN_FOLDER.search, paths) if match and match[1] in self._drivers}
+        if not names and any(path.rstrip("/").endswith("/plugins_registry") for path in paths):
+            names = self._drivers.intersection(re.findall(r"[\w.-]+", _settings(pod["spec"])))
+            if not names:
+                return [f"DaemonSet {pod['metadata']['namespace']}/{controller(pod)['name']}"]
+        return [f"CSIDriver {name}" for name in names]
+
+    def _common_needs(self, component: str) -> dict[str, _Need]:
+        """One pod that can start is enough, so only the needs of all its controllers count."""
+        samples = {controller(pod).get("uid") or id(pod): pod for pod in self._members[component]}
+        first, *rest = (dict(sorted(self._needs(pod))) for pod in samples.values())  # a certain need sorts last
+        return {name: need for name, need in first.items() if all(name in needs for needs in rest)}
+
+    def _needs(self, pod: Object) -> Iterator[tuple[str, _Need]]:
+        spec, namespace = pod["spec"], pod["metadata"]["namespace"]
+        if controller(pod).get("kind") != "Node":  # a static pod starts without the API server
+            home = self._lookup.find("Namespace", namespace) or {"metadata": {"name": namespace}}
+            requests = list(admission_requests.to_start(pod, home))
+            for hook in self._hooks:
+                if (matched := hook.matches(requests)) is not False:
+                    yield hook.place, _Need(_ADMITTED, certain=bool(matched))
+        volumes = [value_at(self._lookup.volume_of(claim, namespace), "spec") for claim in claim_names(spec)]
+        for volume in (*volumes, *(spec.get("volumes") or ())):
+            if driver := value_at(volume, "csi.driver"):
+                if f"CSIDriver {driver}" in self._members:
+                    yield f"CSIDriver {driver}", _Need(_MOUNTS)
+                else:
+                    plugins = [name for name in self._members if name.startswith("DaemonSet ")]
+                    yield from ((name, _Need(_MAY_MOUNT, certain=False)) for name in plugins)
+            if server := self._server(
+                value_at(volume, "nfs.server") or value_at(volume, "csi.volumeAttributes.server")
+            ):
+                yield server, _Need(_MOUNTS)
+        if _resolves_services(spec) and not _is_dns(pod):
+            yield DNS, _Need("resolves a Service name with")
+
+    def _server(self, address: str | None) -> str:
+        """The component of the Service at the address of a file server; empty if it is outside the cluster."""
+        match = re.match(r"([\w-]+)\.([\w-]+)\.svc\b", address or "")
+        service = self._lookup.find("Service", match[1], match[2]) if match else self._services.get(address)
+        if service is None:
+            return ""
+        namespace, selector = service["metadata"]["namespace"], service["spec"].get("selector")
+        component = f"Service {namespace}/{service['metadata']['name']}"
+        if pods := [
+            p for p in self._pods if p["metadata"]["namespace"] == namespace and covers(selector, labels_of(p))
+        ]:
+            self._members.setdefault(component, pods)
+        return component
+
+
+def _is_dns(pod: Object) -> bool:
+    return labels_of(pod).get("k8s-app") in {"kube-dns", "coredns"} and pod["metadata"]["namespace"] == "kube-system"
+
+
+def _settings(spec: Object) -> str:
+    return str([container.get(field) for container in containers(spec) for field in ("command", "args", "env")])
+
+
+def _resolves_services(spec: Object) -> bool:
+    policy = spec.get("dnsPolicy", "ClusterFirst")
+    uses_cluster_dns = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.get("hostNetwork"))
+    return uses_cluster_dns and bool(_SERVICE_ADDRESS.search(_settings(spec)))
+
+
+def _cycle(graph: Mapping[str, Mapping[str, _Need]], start: str) -> list[tuple[str, str]]:
+    """The shortest cycle through a component, as pairs of a relation and the next component."""
+    paths, visited = deque([[("", start)]]), set()
+    while paths:
+        path = paths.popleft()
+        for component, need in graph.get(path[-1][1], {}).items():
+            if component == start:
+                return [*path[1:], (need.relation, component)]
+            if component not in visited:
+                visited.add(component)
+                paths.append([*path, (need.relation, component)])
+    return []
+
+
+def _describe(steps: list[tuple[str, str]]) -> str:
+    return f"it {', which '.join(map(' '.join, steps))}: once all their pods are down, none can start"
+
+
+def _failure(component: str, steps: list[tuple[str, str]], namespace: str) -> RuleResult:
+    relations = {relation for relation, _ in steps}
+    remedy = "move the volume to storage that does not depend on these pods"
+    if _ADMITTED in relations:
+        remedy = "exclude the admitted pods with a selector of the webhook, if they can run without it"
+    if relations == {_ADMITTED}:
+        return RuleResult(component, None, f"AVL-WBH-001 reports this cycle of webhooks: {_describe(steps)}")
+    return RuleResult(
+        component, ok=False, seen=_describe(steps), remedy=remedy, code="cold-start-cycle", namespace=namespace
+    )

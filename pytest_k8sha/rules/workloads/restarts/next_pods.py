@@ -1,0 +1,186 @@
+"""Predicts the pod that each running workload would create next."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.workloads import limit_ranges, remedies
+from pytest_k8sha.rules.workloads.objects import annotations_of, is_terminated, labels_of, newest, owner_of, value_at
+from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.rules.workloads.workload import Workload
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
+
+_DEFAULTED = re.compile(r"[:;] ([^:;]+) (request|limit) for (?:init )?container ([^;]+)")
+"""Matches the entries of the annotation in which the LimitRanger admission plugin lists the values that it set."""
+_POD_OWNERS = {"Deployment": "ReplicaSet", "CronJob": "Job"}
+
+
+@dataclass
+class NextPod:
+    """The next pod of a workload.
+
+    ``sample`` is the newest pod of the current template, which shows what mutating admission adds, such as sidecars.
+    ``pods`` are the pods that have not terminated.
+    """
+
+    workload: Workload
+    template: Object
+    sample: Object | None
+    pods: list[Object]
+    limit_ranges: list[Object]
+
+    @property
+    def namespace(self) -> str:
+        return self.workload.namespace
+
+    @cached_property
+    def spec(self) -> Object:
+        """The spec after mutating admission, with the current defaults of LimitRanges."""
+        source = self.sample or self.template
+        spec = {key: value for key, value in source["spec"].items() if key not in {"nodeName", "ephemeralContainers"}}
+        # Pods keep a default PriorityClass that has been deleted, and a DaemonSet pins each pod to its node.
+        for key in ("nodeName", "priorityClassName", *(() if self.workload.scalable else ("affinity",))):
+            spec.pop(key, None)
+            if key in self.template["spec"]:
+                spec[key] = self.template["spec"][key]
+        entries = _DEFAULTED.findall(annotations_of(source).get("kubernetes.io/limit-ranger", ""))
+        stale = {(container, f"{field}s"): names.split(", ") for names, field, container in entries}
+        defaults = limit_ranges.container_defaults(self.limit_ranges)
+        for key in spec.keys() & {"containers", "initContainers"}:
+            spec[key] = [_with_defaults(container, stale, defaults) for container in spec[key] or ()]
+        return spec
+
+    @cached_property
+    def pod(self) -> Object:
+        """The pod that validating admission would see."""
+        priority = value_at(self.sample, "spec.priorityClassName")
+        return self.manifest(
+            self.sample or self.template, self.spec | ({"priorityClassName": priority} if priority else {})
+        )
+
+    @property
+    def distinct_pods(self) -> list[Object]:
+        """The existing pods, if each can have its own claims and other references."""
+        return self.pods if self.workload.derived or "StatefulSet" in self.workload.kind else []
+
+    @property
+    def claim_templates(self) -> list[str]:
+        return [claim["metadata"]["name"] for claim in self.workload.spec.get("volumeClaimTemplates") or ()]
+
+    def claims_of(self, pod: Object) -> list[str]:
+        """The claims that the replacement of one of the `distinct_pods` would mount."""
+        if self.workload.derived:
+            return claim_names(pod["spec"])
+        generated = {name: f"{name}-{pod['metadata']['name']}" for name in self.claim_templates}
+        shared = [volume for volume in self.template["spec"].get("volumes") or () if volume["name"] not in generated]
+        return [*generated.values(), *claim_names({"volumes": shared})]
+
+    def manifest(self, source: Object, spec: Object) -> Object:
+        """A pod of this workload with the labels and annotations of ``source``."""
+        workload = self.workload
+        owner = {
+            "apiVersion": workload.obj.get("apiVersion", ""),
+            "kind": _POD_OWNERS.get(workload.kind, workload.kind),
+            "name": workload.name,
+            "uid": workload.uid,
+            "controller": True,
+            **(owner_of(self.sample) if self.sample else {}),
+            "blockOwnerDeletion": False,
+        }
+        metadata = {"namespace": self.namespace, "generateName": f"{workload.name}-", "ownerReferences": [owner]}
+        copied = {key: value for key in ("labels", "annotations") if (value := value_at(source, f"metadata.{key}"))}
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | copied, "spec": spec}
+
+    def passed(self, observation: str) -> RuleResult:
+        return RuleResult(str(self.workload), ok=True, seen=observation)
+
+    def failed(self, code: str, observation: str, remedy: str, template_remedy: str = "") -> RuleResult:
+        """``template_remedy`` is an alternative that changes the pods; it is directed to their operator, if any."""
+        remedy = ", or ".join(filter(None, [remedy, remedies.for_workload(self.workload, template_remedy)]))
+        return RuleResult(str(self.workload), ok=False, seen=observation, remedy=remedy, code=code)
+
+    def skipped(self, reason: str) -> RuleResult:
+        return RuleResult(str(self.workload), None, reason)
+
+    def unknown(self, reason: str) -> RuleResult:
+        return RuleResult(str(self.workload), None, reason, open=True)
+
+
+def claim_names(spec: Object) -> list[str]:
+    return [
+        name for volume in spec.get("volumes") or () if (name := value_at(volume, "persistentVolumeClaim.claimName"))
+    ]
+
+
+def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterator[NextPod | RuleResult]:
+    """Yield the next pod of each workload, CronJob and active Job, or the reason why it creates none."""
+    jobs, cron_jobs = (
+        [obj for obj in inventory.objects("batch", kind) if is_selected(obj["metadata"]["namespace"])]
+        for kind in ("Job", "CronJob")
+    )
+    owners = {obj["metadata"].get("uid"): obj for obj in (*inventory.replica_sets, *jobs)}
+    job_uids: dict[str, list[str]] = {}
+    for job in jobs:
+        job_uids.setdefault(owner_of(job).get("uid", ""), []).append(job["metadata"]["uid"])
+    for workload in (
+        *inventory.workloads,
+        *(Workload(obj, controllers=tuple(job_uids.get(obj["metadata"]["uid"], ()))) for obj in cron_jobs),
+        *(Workload(job) for job in jobs if value_at(job, "status.active") and owner_of(job).get("kind") != "CronJob"),
+    ):
+        pods, spec = inventory.pods_of(workload), workload.obj.get("spec")
+        running = [pod for pod in pods if not is_terminated(pod)]
+        template = workload.template or value_at(spec, "jobTemplate.spec.template") or value_at(spec, "template")
+        if not value_at(template, "spec.containers"):
+            yield RuleResult(str(workload), None, "its pod template is not known")
+        elif not running and not _creates_pods(inventory, workload):
+            yield RuleResult(str(workload), None, "it is suspended, scaled to 0 or selects no node")
+        else:
+            current = [pod for pod in pods if _is_current(workload, template, pod, owners)]
+            sample = newest(current) if current else None
+            yield NextPod(workload, template, sample, running, inventory.indexes.limits[workload.namespace])
+
+
+def _creates_pods(inventory: Inventory, workload: Workload) -> bool:
+    if workload.group == "batch":
+        return not workload.spec.get("suspend")
+    return bool(
+        inventory.wanted(workload) if workload.scalable else value_at(workload.obj, "status.desiredNumberScheduled")
+    )
+
+
+def _is_current(workload: Workload, template: Object, pod: Object, owners: Mapping[object, Object]) -> bool:
+    """Whether a pod was created from the current template. This is assumed for custom kinds."""
+    labels = labels_of(pod)
+    if "." in workload.group:
+        return True
+    if workload.kind == "StatefulSet":
+        return bool(labels.get("controller-revision-hash") == value_at(workload.obj, "status.updateRevision"))
+    if workload.kind == "DaemonSet":
+        generation = annotations_of(workload.obj).get("deprecated.daemonset.template.generation")
+        return generation in {None, labels.get("pod-template-generation")}
+    original = value_at(owners.get(owner_of(pod).get("uid")), "spec.template") or template
+    return (
+        original["spec"] == template["spec"]
+        and labels_of(template).items() <= labels_of(original).items()
+        and annotations_of(template).items() <= annotations_of(original).items()
+    )
+
+
+def _with_defaults(
+    container: Object, stale: Mapping[tuple[str, str], list[str]], defaults: Mapping[str, dict[str, str]]
+) -> Object:
+    resources = dict(container.get("resources") or {})
+    explicit: Object = {}
+    for field in ("limits", "requests"):  # in this order, because a missing request defaults to the explicit limit
+        dropped = stale.get((container["name"], field), [])
+        explicit |= {name: value for name, value in (resources.pop(field, None) or {}).items() if name not in dropped}
+        if values := defaults[field] | explicit:
+            resources[field] = values
+    return {**container, "resources": resources}

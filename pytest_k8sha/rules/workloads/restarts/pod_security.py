@@ -1,0 +1,120 @@
+"""The Pod Security Standards, as ``k8s.io/pod-security-admission/policy`` of Kubernetes 1.37 evaluates them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.workloads.objects import annotations_of, value_at
+from pytest_k8sha.rules.workloads.pod_resources import containers
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.workloads.objects import Object
+
+_CAPABILITIES = {
+    "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",
+    "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
+}  # fmt: skip
+_VOLUME_FIELDS = {
+    "name", "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected",
+    "secret",
+}  # fmt: skip
+_SYSCTLS_SINCE = {
+    "kernel.shm_rmid_forced": 0,
+    "net.ipv4.ip_local_port_range": 0,
+    "net.ipv4.ip_unprivileged_port_start": 0,
+    "net.ipv4.ping_group_range": 0,
+    "net.ipv4.tcp_syncookies": 0,
+    "net.ipv4.ip_local_reserved_ports": 27,
+    "net.ipv4.tcp_fin_timeout": 29,
+    "net.ipv4.tcp_keepalive_intvl": 29,
+    "net.ipv4.tcp_keepalive_probes": 29,
+    "net.ipv4.tcp_keepalive_time": 29,
+    "net.ipv4.tcp_rmem": 32,
+    "net.ipv4.tcp_wmem": 32,
+    "net.ipv4.tcp_notsent_lowat": 37,
+    "net.ipv4.tcp_slow_start_after_idle": 37,
+}
+_SELINUX_TYPES_SINCE = {"": 0, "container_t": 0, "container_init_t": 0, "container_kvm_t": 0, "container_engine_t": 31}
+_HANDLERS = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop")
+_PROFILES = {None, "RuntimeDefault", "Localhost"}
+
+_Requirement = tuple[str, Any]
+"""What the standard requires, and a value that is true if the pod violates it."""
+
+
+def violations(pod: Object, level: str, minor: int) -> list[str]:
+    """The requirements of a level that a pod does not meet, in version 1.``minor`` of the standards."""
+    if level == "privileged":
+        return []
+    spec, restricted = pod["spec"], level != "baseline"
+    parts = {"the pod": [*_pod(pod, minor, restricted=restricted), *_context(spec, spec, minor, restricted=restricted)]}
+    for container in containers(spec):
+        parts[f"container {container['name']}"] = [
+            *_context(container, spec, minor, restricted=restricted),
+            *_baseline_container(container, minor),
+            *(_restricted_container(container, spec, minor) if restricted else ()),
+        ]
+    unmet = {part: dict.fromkeys(text for text, violated in rules if violated) for part, rules in parts.items()}
+    return [f"{part} needs {', '.join(texts)}" for part, texts in unmet.items() if texts]
+
+
+def _may_be_root(spec: Object, minor: int) -> bool:
+    return minor >= 35 and spec.get("hostUsers") is False
+
+
+def _pod(pod: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]:
+    spec = pod["spec"]
+    for field in ("hostNetwork", "hostPID", "hostIPC"):
+        yield f"{field}: false", spec.get(field)
+    for volume in spec.get("volumes") or ():
+        for source in volume.keys() - _VOLUME_FIELDS:
+            yield f"no {source} volume", restricted or source == "hostPath"
+    for sysctl in value_at(spec, "securityContext.sysctls") or ():
+        yield f"no sysctl {sysctl['name']}", _SYSCTLS_SINCE.get(sysctl["name"], minor + 1) > minor
+    for key, value in annotations_of(pod).items():
+        seccomp = minor < 19 and "seccomp.security.alpha.kubernetes.io/" in key and value != "docker/default"
+        if seccomp or key.startswith("container.apparmor.security.beta.kubernetes.io/"):
+            yield f"{key}: runtime/default", value not in {"", "runtime/default"} and not value.startswith("localhost/")
+
+
+def _context(part: Object, spec: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]:
+    """The requirements for the security context of a pod or of a container."""
+    context = part.get("securityContext") or {}
+    selinux = context.get("seLinuxOptions") or {}
+    yield "privileged: false", context.get("privileged")
+    yield "windowsOptions.hostProcess: false", value_at(context, "windowsOptions.hostProcess")
+    yield "appArmorProfile.type: RuntimeDefault", value_at(context, "appArmorProfile.type") not in _PROFILES
+    yield (
+        "seccompProfile.type: RuntimeDefault",
+        minor >= 19 and value_at(context, "seccompProfile.type") not in _PROFILES,
+    )
+    yield "no SELinux user or role", selinux.get("user") or selinux.get("role")
+    yield "seLinuxOptions.type: container_t", _SELINUX_TYPES_SINCE.get(selinux.get("type", ""), minor + 1) > minor
+    if restricted or not _may_be_root(spec, minor):
+        yield "procMount: Default", context.get("procMount", "Default") != "Default"
+    if restricted and not _may_be_root(spec, minor):
+        yield "runAsNonRoot: true", context.get("runAsNonRoot") is False
+        yield "a runAsUser other than 0", minor >= 23 and context.get("runAsUser") == 0
+
+
+def _baseline_container(container: Object, minor: int) -> Iterator[_Requirement]:
+    yield "no hostPort", any(port.get("hostPort") for port in container.get("ports") or ())
+    for capability in value_at(container, "securityContext.capabilities.add") or ():
+        yield f"no capability {capability}", capability not in _CAPABILITIES
+    for handler in _HANDLERS if minor >= 34 else ():
+        yield f"no host in {handler}", any(value_at(container, f"{handler}.{a}.host") for a in ("httpGet", "tcpSocket"))
+
+
+def _restricted_container(container: Object, spec: Object, minor: int) -> Iterator[_Requirement]:
+    context = {**(spec.get("securityContext") or {}), **(container.get("securityContext") or {})}
+    yield "runAsNonRoot: true", not (context.get("runAsNonRoot") or _may_be_root(spec, minor))
+    if minor >= 25 and value_at(spec, "os.name") == "windows":
+        return
+    yield "allowPrivilegeEscalation: false", minor >= 8 and context.get("allowPrivilegeEscalation") is not False
+    yield "seccompProfile.type: RuntimeDefault", minor >= 19 and not context.get("seccompProfile")
+    if minor >= 22:
+        yield "capabilities.drop: [ALL]", "ALL" not in (value_at(context, "capabilities.drop") or ())
+        for capability in value_at(context, "capabilities.add") or ():
+            yield f"no capability {capability}", capability != "NET_BIND_SERVICE"

@@ -1,0 +1,167 @@
+"""Asks registries whether images still exist (https://github.com/opencontainers/distribution-spec)."""
+
+from __future__ import annotations
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING, NamedTuple
+from urllib.parse import urlencode, urlsplit
+
+from pytest_k8sha.core import clock, commands, http_request
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.workloads.pod_resources import containers
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
+    from pytest_k8sha.rules.workloads.results import RuleResult
+
+TIMEOUT = 10.0
+TOTAL_TIMEOUT = 240.0
+
+_HUB = "docker.io"
+_IMAGE = re.compile(
+    r"(?:(localhost|[\w-]+(?:\.[\w-]+)+|[\w.-]+:\d+)/)?([a-z0-9][\w.-]*(?:/[a-z0-9][\w.-]*)*)"
+    r"(?::(\w[\w.-]*))?(?:@(\w+:[0-9a-f]+))?",
+    re.ASCII,
+)
+_LOOPBACK = re.compile(r"(localhost|127(\.\d+){3})(:\d+)?")
+_ACCEPT = (
+    "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, "
+    "application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json"
+)
+
+
+class Image(NamedTuple):
+    registry: str
+    repository: str
+    reference: str
+
+
+def parse(name: str) -> Image | None:
+    """Split the name of an image as a container runtime does; None if it is invalid."""
+    if not (match := _IMAGE.fullmatch(name)):
+        return None
+    registry = _canonical(match[1] or _HUB)
+    repository = f"library/{match[2]}" if registry == _HUB and "/" not in match[2] else match[2]
+    return Image(registry, repository, match[4] or match[3] or "latest")
+
+
+def read_credentials(path: Path) -> dict[str, str]:
+    """The ``auth`` entries of a Docker configuration file, by registry."""
+    try:
+        entries = json.loads(path.read_bytes())["auths"].items()
+        return {_canonical(key.split("://")[-1].split("/")[0]): e["auth"] for key, e in entries if e.get("auth")}
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        raise Inconclusive(f"cannot read `auths` from {path}; create the file with `podman login --authfile`") from None
+
+
+def _canonical(host: str) -> str:
+    return _HUB if host == f"index.{_HUB}" else host
+
+
+class Registries:
+    """Contacts only the allowed hosts, and follows no redirect. ``all`` excludes loopback, which means the node."""
+
+    def __init__(self, allowed: Collection[str], credentials: Mapping[str, str]) -> None:
+        self._allowed, self._credentials = set(map(_canonical, allowed)), credentials
+        self._unavailable: dict[str, str] = {}
+        self._deadline = clock.Deadline(TOTAL_TIMEOUT)
+
+    def results(self, pods: Sequence[NextPod]) -> Iterator[RuleResult]:
+        """Yield a result for each image of each workload. Each image is requested once."""
+        uses = [(pod, name, parse(name)) for pod in pods for name in _pulled_images(pod)]
+        images = sorted({image for _, _, image in uses if image and self._allows(image.registry)})
+        with ThreadPoolExecutor(4) as pool:
+            answers = dict(zip(images, pool.map(self._answer, images), strict=True))
+        for pod, name, image in uses:
+            if image is None:
+                yield pod.skipped(f"cannot parse the image name {name}")
+            elif image not in answers:
+                yield pod.skipped(f"--check-registry does not include {image.registry}")
+            elif answers[image] is True:
+                yield pod.passed(f"image {name} exists")
+            elif answers[image] is False:
+                observation = (
+                    f"the registry no longer has image {name}, so a node that must pull it cannot start the pod"
+                )
+                yield pod.failed(
+                    f"missing-image:{name}", observation, "push the image again", "use an image that exists"
+                )
+            else:
+                yield pod.unknown(f"it is unknown whether image {name} exists: {answers[image]}")
+
+    def _allows(self, host: str) -> bool:
+        return host in self._allowed or ("all" in self._allowed and not _LOOPBACK.fullmatch(host))
+
+    def _answer(self, image: Image) -> bool | str:
+        """Whether the image exists, or why that is unknown."""
+        if self._deadline.passed:
+            return f"the registries took more than {TOTAL_TIMEOUT:g} s"
+        try:
+            return self._unavailable.get(image.registry) or self._exists(image)
+        except Inconclusive as error:
+            return str(error)
+        except http_request.FAILURES as error:
+            return self._unavailable.setdefault(image.registry, f"the request failed ({type(error).__name__})")
+        except (ValueError, LookupError, TypeError, AttributeError):  # the message could contain a token
+            return "the registry's response is malformed"
+
+    def _exists(self, image: Image) -> bool:
+        host = f"registry-1.{_HUB}" if image.registry == _HUB else image.registry
+        url = f"{_scheme(host)}://{host}/v2/{image.repository}/manifests/{image.reference}"
+        headers = {"Accept": _ACCEPT}
+        reply = http_request.ask("HEAD", url, timeout=TIMEOUT, headers=headers)
+        if reply.status == 401:
+            headers |= self._authorize(image, reply.headers.get("www-authenticate", ""))
+            reply = http_request.ask("HEAD", url, timeout=TIMEOUT, headers=headers)
+        if reply.status == 404:  # only the body distinguishes a missing image from a proxy or a hidden repository
+            reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
+        if reply.status == 404:
+            codes = {error["code"] for error in json.loads(reply.body)["errors"]}
+            logged_in = image.registry in self._credentials and "Authorization" in headers
+            if codes & {"MANIFEST_UNKNOWN", "NOT_FOUND"} or (logged_in and "NAME_UNKNOWN" in codes):
+                return False
+        self._require_success(image, reply)
+        if "docker-content-digest" not in reply.headers and "application/vnd." not in reply.headers.get(
+            "content-type", ""
+        ):
+            raise Inconclusive("the response is not a manifest")
+        return True
+
+    def _authorize(self, image: Image, challenge: str) -> dict[str, str]:
+        login = self._credentials.get(image.registry)
+        basic = {"Authorization": f"Basic {login}"} if login else {}
+        if not challenge.lower().startswith("bearer "):
+            return basic
+        fields = dict(re.findall(r'(\w+)="([^"]*)"', challenge))
+        realm = urlsplit(fields["realm"])
+        host = realm.netloc.rpartition("@")[2]
+        if not (self._allows(host) or (image.registry, host) == (_HUB, f"auth.{_HUB}")):
+            option = commands.command("--check-registry {}", host)
+            raise Inconclusive(f"its token service is on another host; allow it with {option}")
+        query = urlencode({"service": fields.get("service", ""), "scope": f"repository:{image.repository}:pull"})
+        url = f"{_scheme(host)}://{host}{realm.path}?{'&'.join(filter(None, [realm.query, query]))}"
+        reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=basic)
+        self._require_success(image, reply)
+        body = json.loads(reply.body)
+        return {"Authorization": f"Bearer {body.get('token') or body['access_token']}"}
+
+    def _require_success(self, image: Image, reply: http_request.Reply) -> None:
+        reason = f"the registry responded with status {reply.status}"
+        if reply.status == 429:
+            self._unavailable[image.registry] = reason
+        if reply.status != 200:
+            hint = "; if the repository is private, set REGISTRY_AUTH_FILE" if reply.status in {401, 403, 404} else ""
+            raise Inconclusive(reason + hint)
+
+
+def _scheme(host: str) -> str:
+    return "http" if _LOOPBACK.fullmatch(host) else "https"
+
+
+def _pulled_images(pod: NextPod) -> list[str]:
+    return sorted({c.get("image", "") for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"})

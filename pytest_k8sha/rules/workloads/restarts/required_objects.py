@@ -1,0 +1,142 @@
+"""Whether the objects and keys that a new pod refers to still exist."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.rules.workloads.objects import owner_of, value_at
+from pytest_k8sha.rules.workloads.pod_references import Reference, references
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.restarts.admission import Admission
+    from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
+    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
+    from pytest_k8sha.rules.workloads.results import RuleResult
+
+_CLAIM = "PersistentVolumeClaim"
+_RECREATED = {("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")}
+_VOLUME_SECRETS = ("controllerPublishSecretRef", "nodeStageSecretRef", "nodePublishSecretRef")
+
+
+def objects(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
+    """Check all references except those to Secrets."""
+    required = [reference for reference in _references(pod) if reference.kind != "Secret"]
+    yield from list(_problems(lookup, pod, required, pod.namespace)) or [pod.passed("no required object is missing")]
+
+
+def secrets(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
+    """Check the Secrets of the pod, and those that a CSI driver needs to mount its volumes."""
+    complete = True
+    for namespace, required in _secret_references(lookup, pod):
+        for problem in _problems(lookup, pod, required, namespace):
+            complete = False
+            yield problem
+    if complete:
+        yield pod.passed("no required Secret or key is missing")
+
+
+def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[RuleResult]:
+    """Check the pull secrets of the template, or else of the service account, and those that admission injects."""
+    lookup = admission.lookup
+
+    def missing(parent: Object | None) -> set[str]:
+        names = (entry.get("name") for entry in value_at(parent, "imagePullSecrets") or ())
+        return {name for name in names if name and lookup.find("Secret", name, pod.namespace) is None}
+
+    sources = dict.fromkeys(missing(pod.template["spec"]), "the pod template")
+    if uses_account := not pod.template["spec"].get("imagePullSecrets"):
+        account = pod.spec.get("serviceAccountName") or "default"
+        names = missing(lookup.find("ServiceAccount", account, pod.namespace))
+        sources = dict.fromkeys(names, f"ServiceAccount {account}")
+    results = []
+    if (extra := missing(pod.spec) - sources.keys()) and (mutators := " or ".join(admission.mutators(pod))):
+        if (admitted := admission.admitted_spec(pod)) or not uses_account:
+            sources = dict.fromkeys(missing(admitted or pod.spec), mutators) | sources
+        else:  # the pod may have got it from an earlier version of the service account
+            text = f"the pull secret {', '.join(sorted(extra))} of its newest pod does not exist"
+            results.append(pod.unknown(f"{text}, and {mutators} may inject it again; {admission.hint}"))
+    results += [
+        pod.failed(
+            f"missing-pull-secret:{name}",
+            f"the pull secret {name} of {source} does not exist, so a node cannot pull an image that needs it",
+            f"restore Secret {pod.namespace}/{name}; if no image needs it, remove it from imagePullSecrets of {source}",
+        )
+        for name, source in sorted(sources.items())
+    ]
+    yield from results or [pod.passed("no pull secret is missing")]
+
+
+def _references(pod: NextPod) -> list[Reference]:
+    generated = pod.claim_templates  # they replace volumes of the same name
+    required = []
+    for spec in (pod.spec, pod.template["spec"], *(p["spec"] for p in pod.pods if pod.workload.derived)):
+        volumes = [volume for volume in spec.get("volumes") or () if volume["name"] not in generated]
+        required += references({**spec, "volumes": volumes})
+        classes = (value_at(volume, "ephemeral.volumeClaimTemplate.spec.storageClassName") for volume in volumes)
+        required += [Reference("StorageClass", name) for name in classes if name]
+    # During a rollout, each ReplicaSet replaces its own pods.
+    by_replica_set = {owner_of(p)["uid"]: p for p in pod.pods if owner_of(p).get("kind") == "ReplicaSet"}
+    for running in by_replica_set.values():
+        required += [r for r in references(running["spec"]) if r.kind in {"ConfigMap", "Secret"}]
+    required += [Reference(_CLAIM, name) for replica in pod.distinct_pods for name in pod.claims_of(replica)]
+    return [reference for reference in dict.fromkeys(required) if reference[:2] not in _RECREATED]
+
+
+def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list[Reference]]]:
+    required = _references(pod)
+    synced = {  # the Secrets Store CSI driver creates these when the pod mounts its volume
+        secret.get("secretName")
+        for kind, name, _ in required
+        if kind == "SecretProviderClass"
+        for secret in value_at(lookup.find(kind, name, pod.namespace), "spec.secretObjects") or ()
+    }
+    yield pod.namespace, [r for r in required if r.kind == "Secret" and r.name not in synced]
+    sources = (
+        value_at(lookup.volume_of(r.name, pod.namespace), "spec.csi") or {} for r in required if r.kind == _CLAIM
+    )
+    names = {(csi[key]["namespace"], csi[key]["name"]) for csi in sources for key in _VOLUME_SECRETS if key in csi}
+    for namespace, name in sorted(names):
+        yield namespace, [Reference("Secret", name)]
+
+
+def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str) -> Iterator[RuleResult]:
+    keys: dict[tuple[str, str], set[str]] = {}
+    for kind, name, key in required:
+        keys.setdefault((kind, name), set()).add(key)
+    for (kind, name), needed in keys.items():
+        label = f"{kind} {name}" if namespace == pod.namespace else f"{kind} {namespace}/{name}"
+        try:
+            obj = lookup.find(kind, name, namespace)
+        except Inconclusive as error:
+            yield pod.unknown(f"it needs {label}, but {error}")
+            continue
+        if obj is None:
+            observation = f"{label} does not exist, so a new pod cannot start"
+            yield pod.failed(f"missing-object:{kind}/{name}", observation, f"restore {label} before a pod restarts")
+        elif missing := sorted(key for key in needed if Reference(kind, name, key).problem(obj)):
+            yield pod.failed(
+                f"missing-key:{kind}/{name}:{','.join(missing)}",
+                f"{label} has no key {', '.join(missing)}, so a new pod cannot start",
+                f"restore the key in {label}",
+                "refer to a key that exists",
+            )
+        elif kind == _CLAIM and obj["metadata"].get("deletionTimestamp"):
+            yield pod.failed(
+                f"claim-terminating:{name}",
+                f"{label} is being deleted: no new pod can mount it, and it disappears when its pods stop",
+                # If the pod stopped first, a StatefulSet would replace the claim with an empty one.
+                "keep the pods running, and in this order: back up the data and the claim's manifest; set "
+                f"persistentVolumeReclaimPolicy: Retain on PersistentVolume {value_at(obj, 'spec.volumeName')}; remove "
+                "the claim's finalizers; once the volume is Released, remove its claimRef.uid; create the claim again "
+                "with the same name, labels and spec, but without the pv.kubernetes.io annotations",
+            )
+        elif kind == _CLAIM and value_at(obj, "status.phase") == "Lost":
+            yield pod.failed(
+                f"claim-lost:{name}",
+                f"{label} has lost its volume, so a new pod cannot mount it",
+                f"back up the data from a running pod, and restore PersistentVolume {value_at(obj, 'spec.volumeName')}",
+            )

@@ -1,0 +1,40 @@
+"""Whether a pod is within the bounds of LimitRanges, as the LimitRanger admission plugin decides."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.pod_resources import Amounts, amounts, declared, show
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.workloads.objects import Object
+
+
+def violations(limit_range: Object, spec: Object) -> Iterator[str]:
+    """The bounds that a pod violates. The defaults must already be applied to ``spec``."""
+    for item in value_at(limit_range, "spec.limits") or ():
+        if item.get("type") == "Pod":
+            bare = {**spec, "overhead": None}
+            yield from _bounds(item, "the pod", pod_resources.requests(bare), pod_resources.limits(bare))
+        elif item.get("type") == "Container":
+            for c in pod_resources.containers(spec):
+                yield from _bounds(item, f"container {c['name']}", declared(c, "requests"), declared(c, "limits"))
+
+
+def _bounds(item: Object, part: str, requests: Amounts, limits: Amounts) -> Iterator[str]:
+    for name, bound in amounts(item.get("min")).items():
+        if name not in requests or min(requests[name], limits.get(name, bound)) < bound:
+            yield f"{part} must request at least {show(name, bound)} {name}"
+    for name, bound in amounts(item.get("max")).items():
+        if name not in limits or max(limits[name], requests.get(name, bound)) > bound:
+            yield f"{part} must be limited to at most {show(name, bound)} {name}"
+    for name, bound in amounts(item.get("maxLimitRequestRatio")).items():
+        if not (requests.get(name) and limits.get(name)) or limits[name] > bound * requests[name]:
+            yield f"{part} must have a {name} limit of at most {float(bound):g} times its request"
+    for name, bound in amounts(item.get("default")).items():
+        if limits.get(name) == bound < requests[name]:
+            yield f"{part} requests more {name} than the default limit of {show(name, bound)}"

@@ -1,0 +1,41 @@
+"""APIs whose routes send requests to Services, as an Ingress does."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.registry import ExtensionPoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.workloads.results import RuleResult
+
+
+@dataclass(frozen=True, kw_only=True)
+class RouteAPI:
+    """One such API. Its functions take the selected namespaces; none stands for all but the system namespaces."""
+
+    api_group: str
+    route_kinds: Sequence[str]
+    check_references: Callable[[Cluster, Collection[str]], Iterable[RuleResult]]
+    """Evaluates whether its objects refer to objects that exist."""
+    skip_routes: Callable[[Cluster, Collection[str], str], Iterable[RuleResult]]
+    """Returns a skipped result with the given reason for each route."""
+
+
+ROUTE_APIS: ExtensionPoint[RouteAPI] = ExtensionPoint("route_apis")
+
+
+def references(cluster: Cluster, namespaces: Collection[str]) -> Iterator[RuleResult]:
+    """Checks that the routes of all registered APIs refer to objects that exist."""
+    for api in ROUTE_APIS:
+        yield from api.check_references(cluster, namespaces)
+
+
+def skipped(cluster: Cluster, namespaces: Collection[str], reason: str) -> Iterator[RuleResult]:
+    """Reports each route as skipped, for a check that supports only Ingresses."""
+    for api in ROUTE_APIS:
+        yield from api.skip_routes(cluster, namespaces, reason)

@@ -1,0 +1,131 @@
+"""How quickly an autoscaler removes replicas when the measured load drops.
+
+By default the API waits for 300 s, and may then remove all replicas above the minimum at once. An autoscaler with a
+shorter window must remove fewer replicas at a time:
+https://kubernetes.io/docs/tasks/run-application/horizontal-pod-autoscale/#configurable-scaling-behavior
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import remedies, scale_to_zero
+from pytest_k8sha.rules.workloads.controls import CAPACITY
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.results import report, require
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
+
+WINDOW = 300
+"""The default stabilization window for scaling down, in seconds."""
+
+POLICIES: tuple[Mapping[str, Any], ...] = ({"type": "Percent", "value": 100, "periodSeconds": 15},)
+"""The default scale-down policies."""
+
+LOOK = 15
+"""Seconds between two evaluations of the metrics (``--horizontal-pod-autoscaler-sync-period``)."""
+
+DIP = 60
+"""The duration in seconds of a transient drop in load, such as when clients restart or the network or metrics are
+briefly unavailable. It is also the shortest window in the Kubernetes documentation."""
+
+
+def window(scaler: Object) -> int:
+    """The stabilization window in seconds: the highest recommendation within it is used."""
+    seconds = _rules(scaler).get("stabilizationWindowSeconds")
+    return WINDOW if seconds is None else int(seconds)
+
+
+@check(
+    "AVL-HPA-003",
+    "An autoscaler removes at most half of the replicas during a short dip in the load",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Reconnecting clients or a gap in the metrics look like a drop in load, and the removed replicas are "
+        "missing when the load returns."
+    ),
+    remedy=(
+        "Keep the default stabilization window of 300 s, or let the autoscaler remove only a few replicas at a time."
+    ),
+    controls=CAPACITY,
+)
+def check_scale_down(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, dips(inventory), _fix))
+
+
+def dips(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each autoscaler keeps half of its maximum of replicas through a dip of `DIP` seconds in the load.
+
+    Raises `NotEvaluated` where there is no autoscaler.
+    """
+    require(inventory.autoscalers, "HorizontalPodAutoscaler")
+    for scaler in inventory.autoscalers:
+        most, left = int(scaler["spec"]["maxReplicas"]), _left(scaler)
+        yield RuleResult(
+            subject(scaler),
+            ok=left * 2 >= most,
+            seen=f"stabilizationWindowSeconds {window(scaler)}: {left} of {most} replicas are left after {DIP} s "
+            "without measured load",
+            rule=f"an autoscaler removes no more than half of its replicas within {DIP} s",
+            remedy=remedies.for_autoscaler(
+                scaler,
+                f"set spec.behavior.scaleDown.stabilizationWindowSeconds: {WINDOW}, its default; or at least {DIP}, "
+                "or have its policies remove fewer replicas at a time, such as 10 percent in 60 s",
+            ),
+            code="scale-down-too-fast",
+            field="spec.behavior.scaleDown.stabilizationWindowSeconds",
+        )
+
+
+def _rules(scaler: Object) -> Mapping[str, Any]:
+    return (scaler["spec"].get("behavior") or {}).get("scaleDown") or {}
+
+
+def _left(scaler: Object) -> int:
+    """Returns how many of ``maxReplicas`` remain after the dip, using the controller's algorithm
+    (``calculateScaleDownLimitWithBehaviors``)."""
+    rules, spec = _rules(scaler), scaler["spec"]
+    now, least = int(spec["maxReplicas"]), int(spec.get("minReplicas") or 1)
+    if rules.get("selectPolicy") == "Disabled":
+        return now
+    # The policy with the smallest change keeps the most replicas.
+    choose = max if rules.get("selectPolicy") == "Min" else min
+    removed: dict[int, int] = {}
+    for moment in range(LOOK, DIP + 1, LOOK):
+        if moment <= window(scaler):
+            continue  # the last high recommendation is still within the window
+        allowed = choose(
+            _kept(
+                policy, now + sum(count for when, count in removed.items() if moment - when < policy["periodSeconds"])
+            )
+            for policy in rules.get("policies") or POLICIES
+        )
+        removed[moment] = now - max(least, min(now, allowed))
+        now -= removed[moment]
+    return now
+
+
+def _kept(policy: Mapping[str, Any], before: int) -> int:
+    """Returns how many replicas a policy keeps of those at the start of its period, rounded down. The controller uses
+    floating point, in which 20 reduced by 80 percent is just below 4."""
+    value = int(policy["value"])
+    return before - value if policy["type"] == "Pods" else int(before * (1 - value / 100))
+
+
+def _fix(planner: Planner, result: RuleResult) -> Fix | None:
+    scaler = planner.object(result)
+    if scale_to_zero.source_of(scaler):
+        return None
+    body = {"spec": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": WINDOW}}}}
+    summary = f"Let {subject(scaler)} wait {WINDOW} s, the default, before it removes replicas."
+    return Fix(summary, (changes.patch(scaler, body, "merge"),))

@@ -1,0 +1,178 @@
+"""The rule that Services and PodDisruptionBudgets select pods."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from difflib import SequenceMatcher, get_close_matches
+from functools import cached_property, lru_cache
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.clusters.kube.label_index import LabelIndex
+from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import custom_kinds, operators, remedies
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.fixes import services
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.objects import labels_of
+from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.workload import long_running
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+_STANDBY = frozenset({"replica", "secondary", "slave", "standby", "follower"})
+"""Values of a role label that no pod has in a workload with one replica."""
+_CANDIDATES = 8
+"""Limits the label values and workloads that are compared with a selector that matches nothing."""
+
+
+class _Targets:
+    """The pod templates and the pods of one namespace."""
+
+    def __init__(self, inventory: Inventory, namespace: str) -> None:
+        self._inventory = inventory
+        self.workloads = inventory.indexes.template_labels(namespace)
+        templates = [(labels, workload.pod) for labels, workload in self.workloads.items]
+        pods = [(labels_of(pod), pod.get("spec") or {}) for pod in inventory.indexes.pods[namespace]]
+        self.specs = LabelIndex((labels, (labels, spec)) for labels, spec in (*templates, *pods))
+
+    @cached_property
+    def _values(self) -> dict[str, list[str]]:
+        values: dict[str, set[str]] = {}
+        for labels, _ in self.specs.items:
+            for key, value in labels.items():
+                values.setdefault(key, set()).add(value)
+        return {key: sorted(of_key) for key, of_key in values.items()}
+
+    def nearest(self, selector: Mapping[str, str]) -> str:
+        """The labels of the pods that match the selector best, reduced to the keys of the selector."""
+        candidates = [labels for labels, _ in self.specs.items[:1]]
+        for key, value in selector.items():
+            values = self._values.get(key, [])
+            position = bisect_left(values, value)
+            for near in values if len(values) <= _CANDIDATES else values[max(0, position - 1) : position + 1]:
+                candidates += [labels for labels, _ in self.specs.sample(key, near, 2)]
+        best = max(candidates, key=lambda c: sum(_likeness(c.get(k, ""), v) for k, v in selector.items()), default={})
+        return text({key: best[key] for key in selector if key in best} or best) if best else ""
+
+    def expected_empty(self, obj: Object, selector: Mapping[str, str]) -> str:
+        """Why a selector matches no pod by design, except for one label that is set at run time; else empty."""
+        for key, value in selector.items():
+            rest = {other: selector[other] for other in selector if other != key}
+            if not rest or not self._is_runtime_label(key):
+                continue
+            for workload in islice(self.workloads.select({"matchLabels": rest}), _CANDIDATES):
+                if reason := self._reason(obj, workload, key, value):
+                    return reason
+        return ""
+
+    def _is_runtime_label(self, key: str) -> bool:
+        return "role" in key.lower() or not self.workloads.has_key(key)
+
+    def _reason(self, obj: Object, workload: Workload, key: str, value: str) -> str:
+        custom = custom_kinds.of(workload)
+        if custom and key == custom.revision_label and obj["metadata"]["name"] in custom.idle_services(workload):
+            return f"{workload} gives it pods only during a release"
+        pods = self._inventory.pods_of(workload)
+        if value in _STANDBY and workload.replicas == 1 and any(key in labels_of(pod) for pod in pods):
+            return f"{workload} has one replica, so no pod has the label {key}={value} (see AVL-WRK-001)"
+        if obj.get("kind") == "Service" or self.specs.has_key(key) or not pods:
+            return ""
+        controller_labels = custom_kinds.controller_labels()
+        added = [{label for label in labels_of(pod).items() if label[0] not in controller_labels} for pod in pods]
+        varying = {name for name, _ in set.union(*added) - set.intersection(*added)} - {*workload.labels}
+        relabelled = any("topology" not in name for name in varying) and not get_close_matches(key, varying, cutoff=0.8)
+        if relabelled or operators.is_temporary_label(key):
+            return f"the pods of {workload} are labelled at run time, and may get the label {key} during an operation"
+        return ""
+
+
+@check(
+    "AVL-SEL-001",
+    "Every Service and every PodDisruptionBudget selects pods",
+    severity="high",
+    impact="observe",
+    why="A misspelt selector is valid YAML: the Service gets no endpoints, and the budget protects no pod.",
+    remedy="Make the selector equal to the labels of the pods.",
+    controls=REDUNDANCY,
+)
+def check_selectors(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, selectors(inventory), services.fix_selector))
+
+
+def selectors(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each Service and each PodDisruptionBudget selects pods, and these have each named target port.
+
+    Skips Services without a selector, whose endpoints are managed by hand, ExternalName Services, and selectors that
+    match no pod by design.
+    """
+    namespaces: dict[str, _Targets] = {}
+    selecting = [(service, True) for service in inventory.services] + [(b, False) for b in inventory.budgets]
+    for obj, is_service in selecting:
+        spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
+        selector = spec.get("selector")
+        if is_service and (not selector or spec.get("type") == "ExternalName"):
+            yield RuleResult(subject(obj), None, "it has no selector")
+            continue
+        if namespace not in namespaces:
+            namespaces[namespace] = _Targets(inventory, namespace)
+        targets, full = namespaces[namespace], {"matchLabels": selector} if is_service else selector
+        plain = (full or {}).get("matchLabels") or {}
+        if next(targets.specs.select(full), None):
+            passed = RuleResult(subject(obj), ok=True, seen=f"selects {text(selector)}")
+            yield _ports(obj, (spec for _, spec in targets.specs.select(full))) if is_service else passed
+        elif reason := targets.expected_empty(obj, plain):
+            yield RuleResult(subject(obj), None, reason)
+        else:
+            field = "spec.selector" if is_service else "spec.selector.matchLabels"
+            yield _misses(obj, text(selector), targets.nearest(plain), field, plain)
+
+
+def _misses(obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]) -> RuleResult:
+    remedy = f"make {field} equal to the labels in spec.template.metadata.labels of the workload it is meant for"
+    role = next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), "")
+    if role:
+        remedy = (
+            f"if {role} is set at run time, find out why no pod has that role, and keep the selector; else {remedy}"
+        )
+    return RuleResult(
+        subject(obj),
+        ok=False,
+        seen=f"{selector} matches no pod of the namespace" + (f"; the closest match is {near}" if near else ""),
+        rule="a selector matches at least one pod",
+        remedy=remedy if role else remedies.for_object(obj, remedy),
+        field=field,
+        code="selects-no-pod",
+    )
+
+
+@lru_cache(maxsize=1024)
+def _likeness(actual: str, expected: str) -> float:
+    if not actual or actual == expected:
+        return float(bool(actual))
+    return SequenceMatcher(None, actual, expected).ratio()
+
+
+def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> RuleResult:
+    spec = service["spec"]
+    unknown = [p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)]
+    while unknown and (pod := next(pod_specs, None)) is not None:
+        names = {port.get("name") for container in long_running(pod) for port in container.get("ports") or []}
+        unknown = [name for name in unknown if name not in names]
+    return RuleResult(
+        subject(service),
+        ok=not unknown,
+        seen=f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
+        if unknown
+        else f"selects {text(spec['selector'])}",
+        rule="a selector matches at least one pod, and each named targetPort exists in those pods",
+        remedy="make spec.ports[].targetPort equal to the name of a port in spec.template.spec.containers[].ports",
+        field="spec.ports",
+        code=code_of("unknown-target-port", unknown),
+    )

@@ -1,0 +1,391 @@
+"""The spread of replicas: the constraints of the manifest, and the placement by the scheduler."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from dataclasses import replace
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import shared_claims
+from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy, selected_replicas
+from pytest_k8sha.rules.workloads.confinement import confinement
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
+from pytest_k8sha.rules.workloads.fixes import spreading
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
+from pytest_k8sha.rules.workloads.model import ZONE, RuleResult, is_ready
+from pytest_k8sha.rules.workloads.remedies import for_any_kind
+from pytest_k8sha.rules.workloads.replacements import ONE_REPLICA, replaceable
+from pytest_k8sha.rules.workloads.results import report
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, terms_of
+from pytest_k8sha.rules.workloads.topology import PLACES, Topology
+from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.rules.workloads.spread_terms import Term
+
+__all__ = ["PLACES", "UNKNOWN", "losses", "placed", "placement", "replaceable", "spread_constraints", "wishes"]
+
+UNKNOWN = "?"
+"""The domain of pods whose node is unknown or lacks the topology label."""
+
+ONE_ZONE = "the cluster has fewer than two zones"
+ZONES_UNKNOWN = "it is not known whether the cluster has two zones"
+
+COMPARED = 10
+"""The number of other workloads that are examined for a selector that matches many."""
+
+
+@check(
+    "AVL-SPR-001",
+    "A required scheduling constraint spreads replicas over nodes and zones",
+    severity="medium",
+    impact="observe",
+    why=(
+        "The scheduler ignores a preference when it does not fit, and a constraint that selects other pods has no "
+        "effect: all replicas may share one node."
+    ),
+    remedy="Use topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule and nodeTaintsPolicy: Honor on "
+    "hostname and zone. First check that node selectors and existing volumes allow more than one node and zone.",
+    controls=REDUNDANCY,
+)
+def check_constraints(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, spread_constraints(inventory), spreading.fix))
+
+
+@for_any_kind
+def spread_constraints(inventory: Inventory) -> Iterator[RuleResult]:
+    """Each workload of two or more replicas has a required constraint to spread over nodes and over zones, with a
+    selector that matches its own pods, and nothing else confines it to one node or zone."""
+    return _over_places(Topology(inventory), _constrained)
+
+
+def _over_places(topology: Topology, judge: Callable[[Topology, Workload, str], RuleResult]) -> Iterator[RuleResult]:
+    """Yields the result of ``judge`` for each workload with several replicas, for nodes and for zones."""
+    inventory = topology.inventory
+    for workload in inventory.scalable:
+        if inventory.wanted(workload) < 2:
+            yield RuleResult(str(workload), None, ONE_REPLICA)
+        else:
+            yield from (judge(topology, workload, key) for key in PLACES)
+    yield from left_out(inventory)
+
+
+def _constrained(topology: Topology, workload: Workload, key: str) -> RuleResult:
+    domain, replicas = PLACES[key], topology.inventory.wanted(workload)
+    terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
+    effective, binding = [term for term in terms if term.selects_self], [term for term in terms if term.binds(replicas)]
+    subject = f"{workload} over {domain}s"
+
+    def failure(code: str, observation: str, remedy: str = "", field: str = CONSTRAINTS) -> RuleResult:
+        return RuleResult(
+            subject,
+            ok=False,
+            seen=observation,
+            rule=f"replicas are spread over {domain}s by a required scheduling constraint",
+            remedy=remedy or _spread_remedy(topology, workload, key),
+            field=field,
+            name=str(workload),
+            code=f"{code}:{domain}",
+        )
+
+    # Without nodes, as in the linter, a constraint over zones shows that the cluster is meant to have several.
+    unzoned = key == ZONE and not topology.zoned
+    if unzoned and (topology.nodes or not terms):
+        return RuleResult(subject, None, ONE_ZONE if topology.nodes else ZONES_UNKNOWN)
+    if terms and not effective:
+        selectors = "; ".join(
+            f"{_described(term, replicas)} selects "
+            + (text(term.selector) if term.selector else "no pod of its namespace")
+            for term in terms
+        )
+        observation = f"its selector does not match the workload's own pods, so it has no effect: {selectors}"
+        return failure("spread-selector-mismatch", observation)
+    if not terms:
+        return failure("missing-spread-constraint", f"no constraint spreads it over {domain}s")
+    cause = confinement(topology, workload, key)
+    if not binding and not (unzoned and cause):
+        observation = f"{_described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
+        return RuleResult(subject, None, ZONES_UNKNOWN) if unzoned else failure("spread-not-enforced", observation)
+    # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
+    scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
+    if cause and not (cause.scalable and scales_up):
+        return failure(
+            cause.code, f"{effective[0].description} cannot spread it: {cause.reason}", cause.remedy, cause.field
+        )
+    gaps = [_gap(topology, workload, term) for term in binding]
+    if gaps[0] and all(gaps):
+        return failure(*gaps[0])
+    return RuleResult(subject, ok=True, seen=binding[0].description, field=CONSTRAINTS)
+
+
+def _described(term: Term, replicas: int) -> str:
+    if term.hard and term.max_skew >= replicas:
+        return f"{term.description} with maxSkew {term.max_skew}, for {replicas} replicas,"
+    return term.description
+
+
+def _gap(topology: Topology, workload: Workload, term: Term) -> tuple[str, str, str, str] | None:
+    """The code, observation, remedy and field if a constraint also counts other pods, which can balance a domain that
+    has all replicas: those of another workload, or the old pods during a rolling update."""
+    if not term.is_constraint or term.per_revision:
+        return None
+    inventory, domain = topology.inventory, PLACES[topology.canonical_key(term.key)]
+    if other := _other_workload(inventory, workload, term):
+        return (
+            "spread-selector-too-broad",
+            (
+                f"its labelSelector {text(term.selector)} also counts the pods of {other}, so its own "
+                f"replicas may share one {domain}"
+            ),
+            f"set {term.field}.labelSelector to {_own_labels(workload)}",
+            f"{term.field}.labelSelector",
+        )
+    strategy, replicas = workload.spec.get("strategy") or {}, inventory.wanted(workload)
+    if workload.kind != "Deployment" or strategy.get("type") == "Recreate":
+        return None
+    surge = min(replicas, scaled((strategy.get("rollingUpdate") or {}).get("maxSurge", "25%"), replicas, up=True))
+    remaining_domains = len(topology.domains(topology.specs(workload), term.key)) - 1
+    # The last new pod joins all others only if each other domain still has enough old pods.
+    if 0 < remaining_domains * (replicas - term.max_skew) <= surge:
+        return (
+            "spread-counts-old-pods",
+            (
+                f"the constraint also counts the old pods during a rolling update, so all {replicas} new pods "
+                f"may end up in one {domain}"
+            ),
+            f"set {term.field}.matchLabelKeys: [{revision_labels()[workload.kind]}]",
+            f"{term.field}.matchLabelKeys",
+        )
+    return None
+
+
+def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Workload | None:
+    """A workload that the selector matches too. Those behind a common Service or of one operator are meant to be
+    spread together, such as a canary or one StatefulSet for each zone."""
+    if workload.operator or workload.controllers:
+        return None
+    for other in islice(inventory.indexes.template_labels(workload.namespace).select(term.selector), COMPARED):
+        if str(other) == str(workload) or not other.scalable or not other.replicas or other.labels == workload.labels:
+            continue
+        services = {service["metadata"]["name"] for service in inventory.services_of(other)}
+        if services.isdisjoint(service["metadata"]["name"] for service in inventory.services_of(workload)):
+            return other
+    return None
+
+
+def _own_labels(workload: Workload) -> str:
+    """The workload's selector; other labels of its pods, such as a version, may change."""
+    return text(workload.spec.get("selector") or {"matchLabels": workload.labels})
+
+
+def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart: bool = False) -> str:
+    """Removes what confines the workload, then adds a constraint unless it has one."""
+    domain, replicas = PLACES[key], topology.inventory.wanted(workload)
+    steps = []
+    if cause := confinement(topology, workload, key):
+        steps.append(cause.remedy)
+    terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
+    binding = [term for term in terms if term.binds(max(2, replicas))]
+    if not binding:
+        label = revision_labels().get(workload.kind)
+        revision = f", matchLabelKeys: [{label}]" if label else ""
+        # The API server rejects two constraints with the same topologyKey and whenUnsatisfiable.
+        existing = next((term.field for term in terms if term.is_constraint and (term.selects_self or term.hard)), "")
+        step = (
+            f"{f'change {existing} to' if existing else f'add to {CONSTRAINTS}'}: topologyKey: {key}, maxSkew: 1, "
+            f"whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, "
+            f"labelSelector: {_own_labels(workload)}{revision}"
+        )
+        steps += [*_preconditions(topology, workload, key, confined=bool(cause)), step]
+    elif gap := _gap(topology, workload, binding[0]):
+        steps.append(gap[2])
+    if restart and not (cause and cause.code == "volume-affinity"):
+        steps.append(f"restart the pods one at a time, so that the scheduler spreads them over {domain}s")
+    return "; then ".join(steps)
+
+
+def _preconditions(topology: Topology, workload: Workload, key: str, *, confined: bool) -> Iterator[str]:
+    """DoNotSchedule leaves a pod Pending if the only domain that it allows lacks the pod's volume or the label."""
+    domain, ties = PLACES[key], topology.ties(workload, key).values()
+    counts = Counter(tie.domain for tie in ties)
+    domains = topology.domains(topology.specs(workload), key)
+    if (
+        ties
+        and not confined
+        and domains
+        and max(counts.values(), default=0) - min(counts[name] for name in domains) > 1
+    ):
+        fullest = max(ties, key=lambda tie: counts[tie.domain])
+        yield f"first give a replica a new volume in another {domain}, or its pod stays Pending: {fullest}"
+    labeled = topology.inventory.domains_by_node(key)
+    if len(labeled) == len(topology.nodes):
+        return
+    if unlabeled := sorted(topology.matching(topology.specs(workload)[0]) - labeled.keys()):
+        yield f"label {unlabeled[0]} and all other nodes with {key}, or the constraint excludes them"
+
+
+def placed(inventory: Inventory, workload: Workload, key: str) -> Counter[str]:
+    """The number of ready pods of a workload by node name or zone; `UNKNOWN` counts those without the label."""
+    where = inventory.domains_by_node(key)
+    ready = [pod for pod in inventory.pods_of(workload) if is_ready(pod)]
+    return Counter(where.get(pod["spec"].get("nodeName", ""), UNKNOWN) for pod in ready)
+
+
+@check(
+    "AVL-PLC-001",
+    "The replicas of each workload run on two or more nodes and in two or more zones",
+    severity="high",
+    impact="observe",
+    why="Three replicas on one node fail together, whatever the manifest says.",
+    remedy="Remove the node selector or volume that confines the pods. Then add a topologySpreadConstraint, and "
+    "restart the pods one at a time so that the scheduler places them again.",
+    controls=REDUNDANCY,
+)
+def check_placement(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, placement(inventory), spreading.fix))
+
+
+@for_any_kind
+def placement(inventory: Inventory) -> Iterator[RuleResult]:
+    """Workloads of two or more replicas run on two nodes and, where the cluster has them, in two zones."""
+    return _over_places(Topology(inventory), _check_placement)
+
+
+def _check_placement(topology: Topology, workload: Workload, key: str) -> RuleResult:
+    domain = PLACES[key]
+    subject = f"{workload} over {domain}s"
+    if key == ZONE and not topology.zoned:
+        return RuleResult(subject, None, ONE_ZONE)
+    counts = placed(topology.inventory, workload, key)
+    domain_count = len(counts.keys() - {UNKNOWN})
+    if domain_count < 2 and counts[UNKNOWN]:
+        return replace(_inconclusive(subject, counts, key), name=str(workload))
+    return RuleResult(
+        subject,
+        ok=domain_count >= 2,
+        seen=f"{counts.total()} of {workload.replicas} replicas are ready: {_listed(counts)}",
+        rule=f"the replicas of a workload run on two {domain}s or more",
+        remedy=_placement_remedy(topology, workload, key, counts) if domain_count < 2 else "",
+        name=str(workload),
+        cause=f"its ready replicas share one {domain}" if domain_count else "no replica is ready",
+        code=f"{'replicas-colocated' if domain_count else 'no-ready-replica'}:{domain}",
+    )
+
+
+@check(
+    "AVL-PLC-002",
+    "The loss of any one node or zone leaves as many ready replicas as the service needs",
+    severity="high",
+    impact="observe",
+    why="Nodes and zones fail, and the remaining replicas must carry the load until replacements are ready.",
+    remedy="Run more replicas, and spread them over nodes and zones.",
+    controls=REDUNDANCY,
+)
+def check_domain_loss(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, losses(inventory), fix_domain_loss))
+
+
+@for_any_kind
+def losses(inventory: Inventory) -> Iterator[RuleResult]:
+    """After the loss of any node or zone, the ``minAvailable`` of the budget and at least one replica remain ready.
+    Reports each workload once, with its worst loss."""
+    topology, needs = Topology(inventory), _Needs(inventory)
+    for workload in inventory.scalable:
+        if reason := inventory.redundancy_exemption(workload):
+            yield RuleResult(str(workload), None, reason)
+            continue
+        for key, domain in PLACES.items():
+            if key == ZONE and not topology.zoned:
+                yield RuleResult(f"{workload} without a zone", None, ONE_ZONE)
+                continue
+            counts = placed(inventory, workload, key)
+            total, unknown = counts.total(), counts[UNKNOWN]
+            domain_counts = [(count, name) for name, count in counts.items() if name != UNKNOWN]
+            lost, worst = max(domain_counts, default=(0, UNKNOWN))
+            need, why = needs.of(workload, key, worst)
+            subject = f"{workload} without {domain} {worst}" if domain_counts else f"{workload} without one {domain}"
+            if total - lost >= need > total - lost - unknown:  # it depends on where the others are
+                yield replace(_inconclusive(subject, counts, key), name=str(workload))
+                continue
+            remaining = f"{'fewer' if total > lost else 'no'} ready replicas would remain, {need} must ({why})"
+            code = "below-min-available" if total > lost else "no-replica-remains" if total else "no-ready-replica"
+            yield RuleResult(
+                subject,
+                ok=total - lost >= need,
+                seen=f"{total - lost} of {total} ready replicas would remain, {need} must stay available ({why}); "
+                f"now {_listed(counts)}",
+                rule=f"the loss of one {domain} leaves as many ready replicas as the service needs",
+                remedy=_placement_remedy(topology, workload, key, counts, need) if total - lost < need else "",
+                name=str(workload),
+                cause=remaining if total else "no replica is ready",
+                code=f"{code}:{domain}",
+            )
+    yield from left_out(inventory)
+
+
+def _placement_remedy(topology: Topology, workload: Workload, key: str, counts: Counter[str], need: int = 1) -> str:
+    """The steps that this workload still needs, so that ``need`` replicas survive the loss of a domain."""
+    replicas, steps = workload.replicas, []
+    if counts.total() < replicas:
+        steps.append("find out why not all replicas are ready (see AVL-RUN-001)")
+    if len(topology.nodes) == 1:
+        steps.append("add a second node")
+    domains = max(2, len(topology.domains(topology.specs(workload), key)))
+    if replicas - math.ceil(replicas / domains) < need:  # even a perfect spread is not enough
+        enough = math.ceil(need * domains / (domains - 1))
+        scale_up = shared_claims.qualified(workload, f"run at least {enough} replicas (spec.replicas)")
+        steps.append(scale_up if need == 1 else f"{scale_up}, or lower minAvailable if the service needs fewer")
+    uneven = max(counts.values(), default=0) > math.ceil(replicas / domains)
+    return "; then ".join(filter(None, [*steps, _spread_remedy(topology, workload, key, restart=uneven)]))
+
+
+def _inconclusive(subject: str, counts: Counter[str], key: str) -> RuleResult:
+    reason = f"{_listed(counts)}: label the nodes with {key} to show where those pods run"
+    return RuleResult(subject, ok=None, seen=reason, open=True)
+
+
+class _Needs:
+    """The number of replicas that a service requires. ``maxUnavailable`` limits drains and does not count here."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self._inventory = inventory
+        self._totals: dict[tuple[int, str], tuple[int, Counter[str]]] = {}
+        """The replicas and the ready pods by domain of all workloads of a budget."""
+
+    def of(self, workload: Workload, key: str, lost: str) -> tuple[int, str]:
+        """The number and its source. Pods of the budget's other workloads outside the ``lost`` domain count too."""
+        inventory = self._inventory
+        for budget in inventory.budgets_of(workload):
+            if (budget.get("spec") or {}).get("minAvailable") is None:
+                continue
+            if (id(budget), key) not in self._totals:
+                workloads = inventory.selected_by(budget)
+                self._totals[id(budget), key] = (
+                    sum(selected_replicas(inventory, budget, w) for w in workloads),
+                    Counter(domain for w in workloads for domain in placed(inventory, w, key).elements()),
+                )
+            expected, ready = self._totals[id(budget), key]
+            other_pods = ready - placed(inventory, workload, key)
+            least = desired_healthy(budget, expected) - (other_pods.total() - other_pods[lost])
+            if least > 1:
+                return least, f"{bound(budget)} of PodDisruptionBudget {budget['metadata']['name']}"
+        return 1, "a service needs one"
+
+
+def _listed(counts: Counter[str]) -> str:
+    return ", ".join(f"{count} on {domain}" for domain, count in sorted(counts.items())) or "none"
+
+
+# Names of earlier releases.
+wishes = spread_constraints

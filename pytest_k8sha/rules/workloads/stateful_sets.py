@@ -1,0 +1,82 @@
+"""The health of StatefulSets: ready pods, few restarts, bound claims."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.model import RuleResult, is_ready, require
+from pytest_k8sha.rules.workloads.results import code_of, report
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+
+RESTARTS = 5
+"""A container with more restarts than this is considered to be crash-looping."""
+
+
+@check(
+    "AVL-STS-003",
+    "Every StatefulSet is healthy: all pods are ready with few restarts, and every claim is bound",
+    severity="high",
+    impact="observe",
+    why="If a member is already missing, the next failure may cause a loss of quorum or an outage.",
+    remedy="Read the events of the pod or claim that the finding names.",
+    controls=["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:SI-13", "DORA:7"],
+)
+def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
+    require([workload for workload in inventory.scalable if workload.kind == "StatefulSet"], "running StatefulSet")
+    report(judge, health(inventory, cluster.snapshot.list("v1", "PersistentVolumeClaim")))
+
+
+def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[RuleResult]:
+    """Evaluates the health of each StatefulSet. ``claims`` are all PersistentVolumeClaims."""
+    phases = {
+        (c["metadata"].get("namespace", ""), c["metadata"]["name"]): (c.get("status") or {}).get("phase", "")
+        for c in claims
+    }
+    for workload in inventory.workloads:
+        if workload.kind != "StatefulSet" or workload.derived:
+            continue
+        if not workload.replicas:
+            yield RuleResult(str(workload), ok=None, seen="it is scaled to 0")
+            continue
+        problems = [*_pods(inventory, workload), *_claims(workload, phases)]
+        yield RuleResult(
+            str(workload),
+            ok=not problems,
+            seen="; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready",
+            rule=f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound",
+            remedy="read the events of the pod or claim that is named, and the log of the container's last run",
+            code=code_of("unhealthy", (code for code, _ in problems)),
+        )
+
+
+def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]:
+    pods = inventory.pods_of(workload)
+    ready = sum(is_ready(pod) for pod in pods)
+    if ready < workload.replicas:
+        yield "pods-not-ready", f"{ready} of {workload.replicas} pods are ready"
+    for pod in pods:
+        for container in (pod.get("status") or {}).get("containerStatuses") or []:
+            restarts = int(container.get("restartCount") or 0)
+            if restarts > RESTARTS:
+                yield (
+                    "frequent-restarts",
+                    f"{container['name']} of {pod['metadata']['name']} was restarted {restarts} times",
+                )
+
+
+def _claims(workload: Workload, phases: Mapping[tuple[str, str], str]) -> Iterator[tuple[str, str]]:
+    """Returns the unbound claims, by the names that the controller generates (``TEMPLATE-SET-NUMBER``)."""
+    first = int((workload.spec.get("ordinals") or {}).get("start") or 0)
+    for template in workload.spec.get("volumeClaimTemplates") or []:
+        for number in range(first, first + workload.replicas):
+            name = f"{template['metadata']['name']}-{workload.name}-{number}"
+            phase = phases.get((workload.namespace, name), "missing")
+            if phase != "Bound":
+                yield "claim-not-bound", f"claim {name} is {phase}"

@@ -1,0 +1,168 @@
+"""The nodes and zones that a workload's pods can run in, given their selectors, tolerations and volumes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.workloads import node_affinity, node_lifecycle
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.objects import labels_of
+from pytest_k8sha.rules.workloads.taints import admits
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+PLACES = {HOST: "node", ZONE: "zone"}
+
+ZONE_KEYS = (ZONE, "failure-domain.beta.kubernetes.io/zone")
+NODE_KEYS = (HOST, node_affinity.NODE_NAME)
+
+SCHEDULING = ("nodeSelector", "affinity", "tolerations")
+"""The fields of a pod spec that admission may extend, and that may differ between the pods of an operator."""
+
+
+@dataclass(frozen=True)
+class Volume:
+    """A PersistentVolume that only some nodes can mount. ``affinity`` is a pod spec that selects those nodes."""
+
+    name: str
+    claim: str
+    pod: str
+    affinity: Object
+
+
+@dataclass(frozen=True)
+class Tie:
+    """A volume that ties its pod to one node or zone."""
+
+    volume: Volume
+    domain: str
+
+    def __str__(self) -> str:
+        return (
+            f"PersistentVolume {self.volume.name} (claim {self.volume.claim}) ties {self.volume.pod} to {self.domain}"
+        )
+
+
+class Topology:
+    """Caches the nodes of each selector, since many workloads have the same one."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self.inventory = inventory
+        self.autoscalers = NodeAutoscalers(inventory)
+        self._matching: dict[str, frozenset[str]] = {}
+        self._domains: dict[tuple[str, tuple[frozenset[str], ...]], set[str]] = {}
+        self._zone_keys: dict[str, bool] = {}
+
+    @cached_property
+    def nodes(self) -> list[Object]:
+        """All nodes, as they would be if they were ready and not cordoned."""
+        return [
+            {
+                "metadata": node["metadata"],
+                "spec": {
+                    "taints": [
+                        t for t in (node.get("spec") or {}).get("taints") or [] if not node_lifecycle.is_temporary(t)
+                    ]
+                },
+            }
+            for node in (*self.inventory.nodes, *self.inventory.resting)
+        ]
+
+    @cached_property
+    def zoned(self) -> bool:
+        """Whether the cluster has two zones, including zones that are down or cordoned."""
+        return len(set(self.inventory.domains_by_node(ZONE).values())) >= 2
+
+    def specs(self, workload: Workload) -> list[Object]:
+        """The template with the `SCHEDULING` fields of each pod, without duplicates."""
+        fields = [
+            {k: pod["spec"][k] for k in SCHEDULING if k in pod["spec"]} for pod in self.inventory.pods_of(workload)
+        ]
+        return [{**workload.pod, **values} for values in {repr(values): values for values in fields or [{}]}.values()]
+
+    def matching(self, spec: Object, *, taints: bool = True) -> frozenset[str]:
+        """The names of the `nodes` that accept a pod spec."""
+        key = repr((node_affinity.terms(spec), spec.get("tolerations"), taints))
+        if key not in self._matching:
+            self._matching[key] = frozenset(
+                node["metadata"]["name"]
+                for node in self.nodes
+                if node_affinity.matches(spec, node) and (not taints or admits(node, spec.get("tolerations") or []))
+            )
+        return self._matching[key]
+
+    def domains(self, specs: list[Object], key: str, *, taints: bool = True) -> set[str]:
+        """The values of a topology label on the nodes that accept any of the pod specs. Do not change the result."""
+        nodes = tuple(self.matching(spec, taints=taints) for spec in specs)
+        if (key, nodes) not in self._domains:
+            values = self.inventory.domains_by_node(key)
+            self._domains[key, nodes] = {values[node] for names in nodes for node in names & values.keys()}
+        return self._domains[key, nodes]
+
+    def canonical_key(self, key: str) -> str:
+        """`ZONE` for a label that divides the nodes into the same zones, such as that of a CSI driver; else the key."""
+        if key not in self._zone_keys:
+            zones, values = self.inventory.domains_by_node(ZONE), self.inventory.domains_by_node(key)
+            pairs = {(zones[node], values[node]) for node in zones.keys() & values.keys()}
+            equivalent = len(pairs) == len(set(zones.values())) == len(set(values.values())) > 0
+            self._zone_keys[key] = "zone" in key and equivalent
+        return ZONE if self._zone_keys[key] else key
+
+    def volumes(self, workload: Workload) -> list[Volume] | None:
+        """The volumes of its pods, or else of its template, that only some nodes can mount. None if the user may not
+        list claims or volumes."""
+        indexes, volumes = self.inventory.indexes, []
+        pods = {f"pod {pod['metadata']['name']}": pod["spec"] for pod in self.inventory.pods_of(workload)}
+        for pod, spec in (pods or {"its pods": workload.pod}).items():
+            for name in claim_names(spec):
+                claims = indexes.objects_by_name("", "PersistentVolumeClaim", workload.namespace)
+                persistent = indexes.objects_by_name("", "PersistentVolume", "")
+                if claims is None or persistent is None:
+                    return None
+                volume = persistent.get((claims.get(name, {}).get("spec") or {}).get("volumeName", ""))
+                if volume and (affinity := _affinity(volume)):
+                    volumes.append(Volume(volume["metadata"]["name"], name, pod, affinity))
+        return volumes
+
+    def ties(self, workload: Workload, key: str) -> dict[str, Tie]:
+        """For each pod that a volume ties to one domain of ``key``, one such volume."""
+        ties: dict[str, Tie] = {}
+        for volume in self.volumes(workload) or ():
+            keys = {requirement["key"] for term in node_affinity.terms(volume.affinity) for requirement in term}
+            if key == HOST and all("zone" in name or "region" in name for name in keys):
+                continue  # a zone may have one node now, and another one later
+            domains = self.domains([volume.affinity], key, taints=False)
+            domains = domains or {node_affinity.only_value(volume.affinity, equivalent_keys(key))} - {""}
+            if len(domains) == 1:
+                ties.setdefault(volume.pod, Tie(volume, min(domains)))
+        return ties
+
+
+def equivalent_keys(key: str) -> tuple[str, ...]:
+    """The keys by which a node selector can name a domain of ``key``."""
+    return {HOST: NODE_KEYS, ZONE: ZONE_KEYS}.get(key, (key,))
+
+
+def claim_names(spec: Object) -> Iterator[str]:
+    """The PersistentVolumeClaims that a pod spec mounts."""
+    for volume in spec.get("volumes") or []:
+        if claim := volume.get("persistentVolumeClaim"):
+            yield str(claim.get("claimName"))
+
+
+def _affinity(volume: Object) -> Object:
+    """The scheduler honors ``spec.nodeAffinity``, and the zone labels of older volumes, which join zones by ``__``."""
+    required = ((volume.get("spec") or {}).get("nodeAffinity") or {}).get("required")
+    labels = labels_of(volume)
+    if not required and (zones := next((labels[key] for key in ZONE_KEYS if key in labels), "")):
+        in_zones = {"key": ZONE, "operator": "In", "values": zones.split("__")}
+        required = {"nodeSelectorTerms": [{"matchExpressions": [in_zones]}]}
+    return (
+        {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}} if required else {}
+    )

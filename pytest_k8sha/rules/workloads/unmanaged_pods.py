@@ -1,0 +1,63 @@
+"""Pods that belong to no workload, and workloads without pods: the subjects that rules about replicas skip."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.rules.workloads import scale_to_zero
+from pytest_k8sha.rules.workloads.objects import controller, is_terminated, owner_of
+from pytest_k8sha.rules.workloads.results import RuleResult
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
+
+NO_SERVICE = frozenset({"Job", "Node"})
+"""Controllers whose pods do not serve requests: a Job's pods run to completion, and a static pod belongs to its
+node."""
+
+
+def runs_to_completion(pod: Object) -> bool:
+    """Whether a pod is expected to terminate, such as a step of a workflow."""
+    return (pod.get("spec") or {}).get("restartPolicy") in {"Never", "OnFailure"}
+
+
+def groups(inventory: Inventory) -> dict[str, list[Object]]:
+    """The running and pending pods of no workload, by ``Kind namespace/name`` of their owner; a pod without one stands
+    for itself."""
+    managed = {id(pod) for workload in inventory.workloads for pod in inventory.pods_of(workload)}
+    above = {replica_set["metadata"].get("uid"): controller(replica_set) for replica_set in inventory.replica_sets}
+    pods_by_owner: dict[str, list[Object]] = {}
+    for pod in inventory.pods:
+        if id(pod) in managed:
+            continue
+        meta, owner = pod["metadata"], owner_of(pod)
+        owner = above.get(owner.get("uid")) or owner
+        if not (meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE):
+            name = f"{owner.get('kind', 'Pod')} {meta.get('namespace', '')}/{owner.get('name', meta['name'])}"
+            pods_by_owner.setdefault(name, []).append(pod)
+    return pods_by_owner
+
+
+def unjudged(inventory: Inventory) -> Iterator[RuleResult]:
+    """Skips the pods of no workload, and gives the reason."""
+    for name, pods in groups(inventory).items():
+        if all(map(runs_to_completion, pods)):
+            yield RuleResult(name, None, "its pods run to completion, so it is not a service")
+        elif not owner_of(pods[0]):
+            yield RuleResult(name, None, "a pod without a controller has no replicas and no template")
+        else:
+            yield RuleResult(name, None, f"its {len(pods)} pods belong to no workload that is checked")
+
+
+def left_out(inventory: Inventory) -> Iterator[RuleResult]:
+    """Skips what `Inventory.scalable` omits, except DaemonSets: the pods of no workload, and workloads at 0."""
+    yield from unjudged(inventory)
+    for workload in inventory.workloads:
+        if workload.scalable and not inventory.wanted(workload):
+            hint = (
+                " although it has an autoscaler (see AVL-HPA-001)" if inventory.indexes.autoscaler_of(workload) else ""
+            )
+            reason = scale_to_zero.intended(inventory.indexes, workload) or f"it is scaled to 0{hint}"
+            yield RuleResult(str(workload), None, reason)

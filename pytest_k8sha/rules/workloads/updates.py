@@ -1,0 +1,168 @@
+"""The rule for update strategies: an update keeps enough replicas available and can finish."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cache
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads import custom_kinds, remedies, shared_claims, surge, unmanaged_pods
+from pytest_k8sha.rules.workloads.budget_arithmetic import counts, selected_replicas
+from pytest_k8sha.rules.workloads.controls import REDUNDANCY
+from pytest_k8sha.rules.workloads.fixes import rollouts
+from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, RuleResult, subject
+from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
+from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.results import report
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+_RULE = "during a rollout, as many replicas stay available as the budget requires, and at least one"
+_NO_SURGE = "surge-pod-blocked"
+
+
+@check(
+    "AVL-WRK-006",
+    "A rolling update keeps as many replicas available as the PodDisruptionBudget requires",
+    severity="medium",
+    impact="observe",
+    why=(
+        "A rolling update ignores the PodDisruptionBudget, and the Recreate strategy stops all replicas at every "
+        "update."
+    ),
+    remedy=(
+        "Use RollingUpdate with maxUnavailable: 0. The new pod needs room next to the old ones: check required "
+        "anti-affinity, host ports, ReadWriteOnce volumes and quotas first."
+    ),
+    controls=REDUNDANCY,
+)
+def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
+    report(judge, with_fixes(inventory, rollout(inventory), rollouts.fix))
+
+
+@remedies.for_any_kind
+def rollout(inventory: Inventory) -> Iterator[RuleResult]:
+    """An update leaves enough replicas: its strategy is not Recreate, and maxUnavailable stays within the budget, which
+    a rolling update ignores. With no unavailable replica, an additional pod must be able to start."""
+
+    @cache
+    def allowed(name: str) -> int:
+        selected, stay = counts(inventory, budgets[name])
+        return selected - stay
+
+    budgets = {subject(budget): budget for budget in inventory.budgets}
+    autoscalers = NodeAutoscalers(inventory)
+    for workload in (w for w in inventory.workloads if w.scalable and inventory.wanted(w)):
+        if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
+            result = RuleResult(str(workload), None, f"the update strategy of this {workload.kind} is not evaluated")
+        elif workload.kind == "StatefulSet":
+            result = _stateful_rollout(workload)
+            if result.ok is False and inventory.indexes.replica_group(workload):
+                result = RuleResult(str(workload), None, "its operator updates it as one of several replicas")
+        elif inventory.must_run_alone(workload):
+            result = RuleResult(str(workload), None, ALONE)
+        elif value_at(workload.spec, "strategy.type") == "Recreate":
+            result = _recreate(inventory, autoscalers, workload)
+        else:
+            result = _rolling(inventory, autoscalers, workload, allowed)
+        if result.ok is False and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
+            result = RuleResult(str(workload), None, SINGLE_WORKER)
+        yield result
+    yield from unmanaged_pods.left_out(inventory)
+
+
+def _recreate(inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload) -> RuleResult:
+    if inventory.indexes.replica_group(workload):
+        return RuleResult(str(workload), None, "its operator updates it as one of several replicas")
+    remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1"
+    if obstacle := surge.obstacle(inventory, autoscalers, workload):
+        if obstacle.claim or inventory.wanted(workload) == 1:
+            remedy = f"keep Recreate for now, as {obstacle.reason}; first {obstacle.remedy}, then use RollingUpdate"
+        else:
+            remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 1, maxSurge: 0"
+    return RuleResult(
+        str(workload),
+        ok=False,
+        seen="strategy Recreate: every update stops all replicas before the first new one starts",
+        rule=_RULE,
+        remedy=remedy if obstacle else shared_claims.qualified(workload, remedy),
+        field="spec.strategy.type",
+        code="recreate-strategy",
+    )
+
+
+def _parameters(workload: Workload) -> tuple[str, Object]:
+    """The path of the fields maxUnavailable and maxSurge, and their values."""
+    if custom := custom_kinds.of(workload):
+        return custom.update_parameters(workload)
+    return "spec.strategy.rollingUpdate", (workload.spec.get("strategy") or {}).get("rollingUpdate") or {}
+
+
+def _rolling(
+    inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload, allowed: Callable[[str], int]
+) -> RuleResult:
+    replicas, (path, parameters) = inventory.wanted(workload), _parameters(workload)
+    max_unavailable = parameters.get("maxUnavailable", "25%")
+    unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
+    if not unavailable and not scaled(parameters.get("maxSurge", "25%"), replicas, up=True):
+        unavailable = min(replicas, 1)  # else no update could begin (``ResolveFenceposts``)
+    # The budget's other workloads are assumed to have all their replicas.
+    budgets = [b for b in inventory.budgets_of(workload) if selected_replicas(inventory, b, workload) == replicas]
+    stay = max([1, *(replicas - allowed(subject(budget)) for budget in budgets)])
+    result = RuleResult(
+        str(workload),
+        ok=unavailable == 0 or replicas - unavailable >= stay,
+        seen=f"maxUnavailable {max_unavailable} of {replicas} leaves {replicas - unavailable} serving, "
+        f"{stay} must stay available",
+        rule=_RULE,
+        remedy=f"set {path}.maxUnavailable: 0 and maxSurge: 1",
+        field=f"{path}.maxUnavailable",
+        code="max-unavailable-too-high",
+    )
+    obstacle = None if result.ok and unavailable else surge.obstacle(inventory, autoscalers, workload)
+    if obstacle is None:
+        return result
+    if obstacle.claim:
+        remedy = f"{obstacle.remedy}; until then stop the old pod first (spec.strategy.type: Recreate)"
+    elif replicas > stay:
+        remedy = f"set {path}.maxUnavailable: 1"
+    else:
+        remedy = f"{obstacle.remedy}; or run more replicas than must stay available, with {path}.maxUnavailable: 1"
+    if unavailable:
+        return replace(result, remedy=f"{remedy} (not 0, as {obstacle.reason})", field=path)
+    observation = (
+        f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready, and {obstacle.reason}"
+    )
+    if not obstacle.certain:
+        return RuleResult(str(workload), None, observation, open=True)
+    rule = "an update can finish: an old pod may stop first, or an additional pod can start"
+    return replace(
+        result, ok=False, seen=observation, rule=rule, remedy=remedy, field=path, code=f"{_NO_SURGE}:{obstacle.code}"
+    )
+
+
+def _stateful_rollout(workload: Workload) -> RuleResult:
+    strategy = workload.spec.get("updateStrategy") or {}
+    max_unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", 1)
+    # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).
+    unavailable = min(workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False)))
+    if strategy.get("type") == "OnDelete":
+        return RuleResult(
+            str(workload), None, "updateStrategy OnDelete: pods are updated only when an operator deletes them"
+        )
+    return RuleResult(
+        str(workload),
+        ok=workload.replicas - unavailable >= 1,
+        seen=f"an update stops {unavailable} of {workload.replicas} replicas at a time",
+        rule=_RULE,
+        remedy="run at least 2 replicas (spec.replicas), with spec.updateStrategy.rollingUpdate.maxUnavailable: 1",
+        field="spec.replicas",
+        code="max-unavailable-too-high",
+    )

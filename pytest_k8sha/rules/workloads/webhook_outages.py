@@ -1,0 +1,246 @@
+"""Webhook configurations that reject requests now, or that keep a cluster from recovering once the webhook is down."""
+
+from __future__ import annotations
+
+import base64
+from collections import deque
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.rules.workloads import admission_requests
+from pytest_k8sha.rules.workloads.admission_requests import NAME_LABEL, Request
+from pytest_k8sha.rules.workloads.model import RuleResult, controller
+from pytest_k8sha.rules.workloads.webhooks import RULE
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.rules.workloads.webhooks import Hook
+
+SYSTEM_NAMESPACES = ("kube-system", "calico-system", "cilium", "kube-flannel")
+"""Where kube-proxy, DNS and the network plugin run. The API server reaches no Service without them."""
+
+REQUEST_DEADLINE = 34
+"""Seconds that the API server allows for a write, admission included (``requestTimeoutUpperBound`` in
+``k8s.io/apiserver/pkg/endpoints/handlers``)."""
+
+RENEW_DEADLINE = 10
+"""The default of ``--leader-elect-renew-deadline`` of the controller manager, in seconds."""
+
+
+@dataclass
+class ClusterState:
+    """All webhooks of a cluster that have a Service, and the objects whose requests they may match."""
+
+    hooks: Sequence[Hook]
+    namespaces: Mapping[str, Object] = field(default_factory=dict)
+    pods: Sequence[Object] = ()
+    nodes: Sequence[Object] = ()
+
+    def namespace(self, name: str) -> Object:
+        return self.namespaces.get(name, {"metadata": {"name": name}})
+
+    @cached_property
+    def system_requests(self) -> list[Request]:
+        """The requests that start system pods. Static pods run without the API server."""
+        pods = {
+            (pod["metadata"]["namespace"], controller(pod).get("name")): pod
+            for pod in self.pods
+            if pod["metadata"]["namespace"] in SYSTEM_NAMESPACES and controller(pod).get("kind") != "Node"
+        }
+        samples = list(pods.values()) or [{"metadata": {"namespace": "kube-system"}}]
+        return [
+            request
+            for pod in samples
+            for request in admission_requests.to_start(pod, self.namespace(pod["metadata"]["namespace"]))
+        ]
+
+    @cached_property
+    def dependencies(self) -> dict[str, set[str]]:
+        """For each Service, the other Services whose pods need one of its fail-closed webhooks to start."""
+        servers = {hook.place: hook for hook in self.hooks}
+        edges: dict[str, set[str]] = {service: set() for service in servers}
+        for hook in self.hooks:
+            edges[hook.place] |= {service for service, other in servers.items() if _blocks(hook, other)}
+        return edges
+
+
+def _blocks(hook: Hook, other: Hook) -> bool | None:
+    """Whether a webhook keeps the pods of another Service from starting while it is down; None if that is unknown."""
+    same_server = hook.place == other.place or (hook.pods and hook.pods == other.pods)
+    return hook.fails and not same_server and other.has_selector and hook.matches(other.startup_requests)
+
+
+def _failed(hook: Hook, code: str, observation: str, remedy: str) -> RuleResult:
+    return RuleResult(str(hook), ok=False, seen=observation, rule=RULE, remedy=remedy, code=code)
+
+
+def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[RuleResult]:
+    """Only failed and inconclusive results; `pytest_k8sha.rules.workloads.webhooks.judged` has the passing ones."""
+    for hook in selected:
+        if hook.fails and hook.webhook.get("rules"):
+            yield from _cycle(hook, state)
+            yield from _cluster_requests(hook, state)
+            yield from _port(hook)
+            yield from _ca_bundle(hook)
+        elif not hook.fails:
+            yield from _lease_timeout(hook, state)
+    yield from _total_timeout(selected, state)
+
+
+def _port(hook: Hook) -> Iterator[RuleResult]:
+    spec, number = hook.service.get("spec"), hook.webhook["clientConfig"]["service"].get("port", 443)
+    if not spec or spec.get("type") == "ExternalName":
+        return
+    port = next((p for p in spec.get("ports") or [] if p["port"] == number), None)
+    if port is None:
+        observation = f"its Service has no port {number}, so every request that it matches is rejected"
+        yield _failed(hook, "missing-port", observation, "set clientConfig.service.port to a port of the Service")
+    elif isinstance(target := port.get("targetPort"), str) and hook.pods:
+        containers = [
+            c for pod in hook.pods for key in ("containers", "initContainers") for c in pod["spec"].get(key, [])
+        ]
+        if not any(p.get("name") == target for container in containers for p in container.get("ports") or []):
+            observation = f"no pod has the port {target} that its Service targets, so the Service has no endpoints"
+            yield _failed(
+                hook, "missing-target-port", observation, "set targetPort of the Service to a port of the pods"
+            )
+
+
+def _ca_bundle(hook: Hook) -> Iterator[RuleResult]:
+    from cryptography import x509
+
+    bundle = hook.webhook["clientConfig"].get("caBundle")
+    remedy = (
+        "set clientConfig.caBundle to the CA of the webhook's serving certificate; if a controller injects it, such as "
+        "cert-manager's cainjector, check that controller, and that no deployment tool resets the field"
+    )
+    if not bundle:
+        if hook.has_selector:  # another server may have a certificate that the API server trusts by default
+            observation = (
+                "its caBundle is empty, so the API server verifies its certificate with the system's trust roots only"
+            )
+            yield _failed(hook, "empty-ca-bundle", observation, remedy)
+        return
+    try:
+        certificates = x509.load_pem_x509_certificates(base64.b64decode(bundle))
+    except ValueError:
+        yield _failed(hook, "malformed-ca-bundle", "its caBundle is not a list of PEM certificates", remedy)
+        return
+    now = clock.wall()
+    if all(certificate.not_valid_after_utc < now for certificate in certificates):
+        ended = max(certificate.not_valid_after_utc for certificate in certificates)
+        observation = f"its caBundle expired on {ended:%Y-%m-%d}, so every request that it matches is rejected"
+        yield _failed(hook, "expired-ca-bundle", observation, f"renew the CA and the serving certificate; {remedy}")
+
+
+def _cycle(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
+    """Finds the shortest cycle that begins with a Service whose pods this webhook blocks."""
+    servers = {other.place: other for other in state.hooks}
+    blocked = {service: _blocks(hook, other) for service, other in sorted(servers.items())}
+    for certainty in (True, None):
+        paths = deque([service] for service, blocks in blocked.items() if blocks is certainty)
+        visited = {path[0] for path in paths}
+        while paths:
+            path = paths.popleft()
+            if hook.place not in state.dependencies[path[-1]]:
+                following = sorted(state.dependencies[path[-1]] - visited)
+                visited.update(following)
+                paths.extend([*path, service] for service in following)
+                continue
+            chain = ", whose webhook must admit the pods of ".join([*path, hook.place])
+            observation = (
+                f"dependency cycle: it must admit the pods of {chain}; if all are down, none of them can start"
+            )
+            if certainty is None:
+                yield RuleResult(
+                    str(hook), None, f"unless its matchConditions exclude them, a {observation}", open=True
+                )
+                return
+            namespace = servers[path[0]].home["metadata"]["name"]
+            remedy = (
+                f"add {namespace} to a namespaceSelector with {NAME_LABEL} NotIn, in one webhook of the cycle that the "
+                "excluded pods can run without"
+            )
+            yield _failed(hook, "dependency-cycle", observation, remedy)
+            return
+
+
+def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
+    if not hook.has_selector:  # its server does not run in this cluster's pods
+        return
+    exclude = f"with a namespaceSelector ({NAME_LABEL} NotIn)"
+    nodes = [request for node in state.nodes for request in admission_requests.to_join(node)]
+    leases = list(admission_requests.to_renew_leases(state.namespaces))
+    for code, requests, effect, remedy in (
+        (
+            "blocks-system-pods",
+            state.system_requests,
+            "system pods such as DNS and the network plugin cannot start, and it needs them to recover",
+            f"exclude these namespaces {exclude}",
+        ),
+        (
+            "blocks-leases",
+            leases,
+            "leader election or node heartbeats fail, so its pods are not replaced",
+            f"exclude kube-system and kube-node-lease {exclude}, or remove leases from its rules",
+        ),
+        (
+            "blocks-nodes",
+            nodes,
+            "no node can join or become schedulable again to run its pods",
+            "exclude the group system:nodes and the node controller with matchConditions, or remove the rule for nodes",
+        ),
+    ):
+        if matched := _names(request for request in requests if request.matched_by(hook.webhook)):
+            yield _failed(hook, code, f"it fails closed on {matched}: while it is down, {effect}", remedy)
+        elif unknown := _names(request for request in requests if request.matched_by(hook.webhook) is None):
+            yield RuleResult(
+                str(hook), None, f"cannot evaluate whether its matchConditions exclude {unknown}", open=True
+            )
+
+
+def _names(requests: Iterable[Request]) -> str:
+    return ", ".join(sorted(set(map(str, requests))))
+
+
+def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
+    """A webhook that fails open delays each request by its timeout while it hangs."""
+    election = next(admission_requests.to_renew_leases(state.namespaces))
+    if hook.timeout >= RENEW_DEADLINE and election.matched_by(hook.webhook):
+        observation = (
+            f"it fails open, but only after {hook.timeout} s, and it matches {election}: while it hangs, the "
+            f"controller manager and the scheduler cannot renew their leases within {RENEW_DEADLINE} s and exit"
+        )
+        remedy = f"exclude kube-system with a namespaceSelector ({NAME_LABEL} NotIn), or remove leases from its rules"
+        yield _failed(hook, "timeout-exceeds-lease-deadline", observation, remedy)
+
+
+def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[RuleResult]:
+    """Mutating webhooks are called one after another, then the validating ones in parallel."""
+    fail_open = [hook for hook in state.hooks if not hook.fails]
+    if _delay(fail_open) < REQUEST_DEADLINE:
+        return
+    samples = {(pod["metadata"]["namespace"], controller(pod).get("name")): pod for pod in state.pods}
+    reported = set()
+    for (namespace, _), pod in sorted(samples.items(), key=lambda item: item[0][0]):
+        request = admission_requests.to_create(pod, state.namespace(namespace))
+        called = [hook for hook in fail_open if request.matched_by(hook.webhook)]
+        slowest = max((hook for hook in selected if hook in called), key=lambda hook: hook.timeout, default=None)
+        if slowest and _delay(called) >= REQUEST_DEADLINE and str(slowest) not in reported:
+            reported.add(str(slowest))
+            timeouts = ", ".join(f"{hook.webhook['name']} {hook.timeout} s" for hook in called)
+            observation = (
+                f"the timeouts of the fail-open webhooks for {request} add up to {_delay(called)} s ({timeouts}): if "
+                f"they are unreachable, the request exceeds the API server's deadline of {REQUEST_DEADLINE} s and fails"
+            )
+            remedy = f"lower timeoutSeconds until the sum is well below {REQUEST_DEADLINE} s, or narrow the selectors"
+            yield _failed(slowest, "timeouts-exceed-request-deadline", observation, remedy)
+
+
+def _delay(hooks: Sequence[Hook]) -> int:
+    validating = max((hook.timeout for hook in hooks if not hook.mutating), default=0)
+    return sum(hook.timeout for hook in hooks if hook.mutating) + validating

@@ -1,0 +1,31 @@
+"""What a local cluster's start is timed by."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from pytest_k8sha.clusters.providers.base import Request
+from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.safety.journal import Journal
+from pytest_k8sha.core.settings import Settings
+
+
+def test_the_time_to_start_does_not_count_the_building_of_programs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """On a new machine the programs are built for many minutes first, which is longer than any cluster may start."""
+    place = tmp_path / "east"
+    place.mkdir()
+    got, began = [], []
+    monkeypatch.setattr(LocalProvider, "_programs", lambda *_: got.append(clock.now()))
+    monkeypatch.setattr(LocalProvider, "_attempt", lambda *found: began.append(found[-1].started))
+    provider = LocalProvider(Settings(cache=tmp_path / "cache", state=tmp_path / "state"))
+    journal = Journal(tmp_path / "journal", run="test", label="test")
+
+    provider.create(Request("east", None, provider.options(), place, journal, lambda _: None, None))
+
+    journal.close(clean=True)
+    assert began[0] >= got[0]

@@ -1,0 +1,211 @@
+"""The checks and drills work with a `DatabaseOperator`, and with a `Plug` of earlier releases."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, cast
+
+import pytest
+
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore
+from pytest_k8sha.disaster_recovery.databases import operators
+from pytest_k8sha.disaster_recovery.databases.base import SplitBrain
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
+from pytest_k8sha.drills.clients import LeaderStore
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.suites.availability import database_replication
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from pathlib import Path
+
+Discover = Callable[["Cart"], operators.Database]
+
+NO_PODS: Any = SimpleNamespace(name="east", resource=lambda *_: SimpleNamespace(list=lambda *_, **__: []))
+
+
+@dataclass
+class Cart:
+    """An in-memory database with two members."""
+
+    name: str = "cart"
+    namespace: str = "shop"
+    writable: list[str] = field(default_factory=lambda: ["cart-1"])
+    lag: dict[str, str] = field(default_factory=dict)
+    tables: dict[str, list[Any]] = field(default_factory=dict)
+    connections: list[str] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        return f"Redis {self.namespace}/{self.name}"
+
+    def members(self) -> list[str]:
+        return ["cart-0", "cart-1"]
+
+    def container(self, member: str) -> str:
+        assert member in self.members()
+        return "redis"
+
+    def primaries(self) -> list[str]:
+        return self.writable
+
+    def is_synchronous(self) -> bool:
+        return True
+
+    def lagging(self, timeout: float) -> dict[str, str]:
+        assert timeout > 0
+        return self.lag
+
+    @contextmanager
+    def temporary_tables(self, names: Sequence[str]) -> Iterator[None]:
+        self.tables = {name: [] for name in names}
+        yield
+        self.tables = {}
+
+    def connect(self, member: str, table: str) -> Any:
+        def write(seq: int, payload: bytes) -> Outcome:
+            if member not in self.writable:
+                return Outcome.FAIL
+            self.tables[table].append(Record(seq, payload))
+            return Outcome.OK
+
+        self.connections.append(member)
+        return SimpleNamespace(
+            write=write, read=lambda: self.tables[table], term=str, close=lambda: self.connections.remove(member)
+        )
+
+
+class EarlierCart:
+    """The same database with the protocol of earlier releases."""
+
+    def __init__(self, cart: Cart) -> None:
+        self._cart, self._tables = cart, ExitStack()
+        self.name, self.namespace = cart.name, cart.namespace
+        self.members, self.container, self.guarded = cart.members, cart.container, cart.is_synchronous
+        self.clear = self._tables.close
+
+    def __str__(self) -> str:
+        return str(self._cart)
+
+    def leader(self) -> str:
+        return operators.primary_of(self._cart)
+
+    def prepare(self, places: Sequence[str]) -> None:
+        self._tables.enter_context(self._cart.temporary_tables(places))
+
+    def seat(self, member: str, place: str) -> Any:
+        connection = self._cart.connect(member, place)
+        return SimpleNamespace(store=connection, term=connection.term, close=connection.close)
+
+    def read(self, place: str) -> list[Record]:
+        return self._cart.tables[place]
+
+    def verify(self, within: float) -> dict[str, str]:
+        return {"cart-0": ""} | {member: reason or "it lags" for member, reason in self._cart.lagging(within).items()}
+
+
+@pytest.fixture(params=["operator", "member-map", "plug"])
+def discovered(request: pytest.FixtureRequest) -> Discover:
+    """Returns a database as the checks get it from a hook, by either protocol."""
+
+    def discover(cart: Cart) -> operators.Database:
+        shared = ("name", "namespace", "primaries", "is_synchronous", "lagging", "temporary_tables", "connect")
+        mapped = SimpleNamespace(
+            members=lambda: dict.fromkeys(cart.members(), "redis"), **{name: getattr(cart, name) for name in shared}
+        )
+        finders = {
+            "member-map": SimpleNamespace(engine="Redis", selector="app=redis", discover=lambda *_: [mapped]),
+            "operator": SimpleNamespace(engine="Redis", selector="app=redis", discover=lambda *_: [cart]),
+            "plug": SimpleNamespace(sort="Redis", marks="app=redis", find=lambda *_: [EarlierCart(cart)]),
+        }
+        [database] = database_replication.found(NO_PODS, ["shop"], [finders[request.param]])
+        assert (database is cart) == (request.param == "operator")
+        return database
+
+    return discover
+
+
+def test_a_database_describes_itself(discovered: Discover) -> None:
+    database = discovered(Cart())
+    assert (str(database), database.primaries(), database.container("cart-0")) == (
+        "Redis shop/cart",
+        ["cart-1"],
+        "redis",
+    )
+    assert database.is_synchronous()
+    assert database.connect("cart-1", "table").term(7) == "7"
+    assert not isinstance(database, DumpRestore)
+
+
+def test_exactly_one_primary_is_required(discovered: Discover) -> None:
+    with pytest.raises(SplitBrain, match="cart-0 and cart-1"):
+        operators.primary_of(discovered(Cart(writable=["cart-0", "cart-1"])))
+    with pytest.raises(Inconclusive, match="no member is the leader"):
+        operators.primary_of(discovered(Cart(writable=[])))
+
+
+def test_an_earlier_database_that_reports_no_replica_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its other members may hold no data."""
+    monkeypatch.setattr(EarlierCart, "verify", lambda *_: {})
+    judge = Judge()
+    database_replication.follow(judge, [cast(Any, EarlierCart(Cart()))])
+    assert judge.conclude()[0] is Verdict.FAILED
+
+
+def test_a_drill_writes_to_the_primary_and_cleans_up(discovered: Discover) -> None:
+    cart = Cart()
+    with ExitStack() as stack:
+        store = LeaderStore(discovered(cart), stack)
+        assert store.write(1, b"") is Outcome.OK
+        assert store.read() == [Record(1, b"")]
+    assert (cart.tables, cart.connections) == ({}, [])
+
+
+def test_the_tables_outlive_the_concurrent_writes(discovered: Discover, tmp_path: Path) -> None:
+    """The writes are read back after the writers have stopped."""
+    cart = Cart()
+    with ConcurrentWrites(discovered(cart), tmp_path) as writes:
+        eventually(writes.taken, what="a write is acknowledged", timeout=30)
+    assert [member for member, loss in writes.lost(Interval(0.0, 0.0)).items() if loss.clean] == ["cart-1"]
+    writes.drop_tables()
+    assert (cart.tables, cart.connections) == ({}, [])
+
+
+@pytest.mark.parametrize(
+    ("lag", "verdict"), [({}, Verdict.PASSED), ({"cart-0": "paused"}, Verdict.FAILED), ({"cart-0": ""}, Verdict.FAILED)]
+)
+def test_a_lagging_replica_fails_the_check(lag: dict[str, str], verdict: Verdict, discovered: Discover) -> None:
+    judge = Judge(rule="", remedy="")
+    database_replication.follow(judge, [discovered(Cart(lag=lag))])
+    assert [finding.verdict for finding in judge.findings] == [verdict]
+
+
+def test_postgres_is_registered_with_every_family() -> None:
+    labels = [
+        {"cnpg.io/podRole": "instance", "cnpg.io/cluster": "a"},
+        {"application": "spilo", "cluster-name": "b"},
+        {"application": "patroni", "cluster-name": "c"},
+    ]
+    pods: list[Any] = [
+        {
+            "metadata": {"namespace": "shop", "name": str(number), "labels": one},
+            "spec": {"containers": [{"name": "db"}]},
+        }
+        for number, one in enumerate(labels)
+    ]
+
+    def list_pods(_namespace: str = "", labels: str = "") -> list[Any]:
+        required = dict(pair.split("=") for pair in labels.split(",") if pair)
+        return [pod for pod in pods if required.items() <= pod["metadata"]["labels"].items()]
+
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=list_pods))
+    databases = operators.discover(cluster, ["shop"])
+    assert [database.name for database in databases] == ["a", "b", "c"]
+    assert all(isinstance(database, DumpRestore) for database in databases)

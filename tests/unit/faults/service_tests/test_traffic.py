@@ -1,0 +1,54 @@
+"""`users.failed` is a number only where the samples support one."""
+
+from __future__ import annotations
+
+import pytest
+
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.faults.probes.outage import Fault, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+from pytest_k8sha.faults.service_tests.users import MeasuredUsers
+
+
+def outage(course: str, broken: str = "") -> Outage:
+    """Twenty samples a second: ``.`` succeeded, ``x`` was refused, ``?`` was not sent."""
+    outcomes = {".": Outcome.OK, "x": Outcome.REFUSED, "?": Outcome.MISSED}
+    samples = [Sample(k, 1 + k / 20, 1 + k / 20, 1.01 + k / 20, outcomes[sign]) for k, sign in enumerate(course)]
+    return Outage(samples, [Fault("a lost zone", 1.5, 1.5)], broken=broken, began=1.0)
+
+
+@pytest.mark.parametrize(
+    ("samples", "reason"),
+    [
+        (outage(""), "only 0 requests"),
+        (outage("." * 99, "the process died"), "died"),
+        (outage("...?" * 20), "20 of 80 requests were not sent"),
+        (outage("." * 200 + "?" * 21 + "." * 200), "no request was sent for 1 s"),
+    ],
+)
+def test_incomplete_traffic_has_no_figures(samples: Outage, reason: str) -> None:
+    """The end of the block raises, and so does each figure for a test that caught that."""
+    users = MeasuredUsers("service/shop", 20)
+    with pytest.raises(Inconclusive, match=reason):
+        users.conclude(samples)
+    with pytest.raises(Inconclusive, match=reason):
+        _ = users.failed
+
+
+def test_failures_are_counted_and_described() -> None:
+    """Only after the block: before its end, requests that will fail are under way."""
+    users = MeasuredUsers("service/shop", 20)
+    with pytest.raises(UsageError, match="after the with block"):
+        _ = users.failed
+    users.conclude(outage("." * 20 + "x.x?" + "." * 20))
+    assert (users.failed, users.sent) == (2, 43)
+    assert repr(users) == "<2 of 43 requests to service/shop failed from 1.0 s to 1.1 s: 2 refused>"
+
+
+@pytest.mark.parametrize(("taken_back", "bounded"), [(2.5, False), (4.5, True)])
+def test_an_outage_that_the_test_ended_has_no_length(taken_back: float, bounded: bool) -> None:
+    """A service with all its pods in the lost zone must not pass because the zone came back soon."""
+    users = MeasuredUsers("service/shop", 20)
+    users.fault_ends.append(taken_back)
+    users.conclude(outage("." * 20 + "x" * 20 + "." * 60))
+    assert (users.recovery < 90, users.downtime < 90) == (bounded, bounded)

@@ -1,0 +1,93 @@
+"""`k8sha install` and the Helm chart. tests/kind/test_nightly_job.py runs what they print."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import processes
+
+CHART = Path(__file__).parents[4] / "templates" / "chart"
+FILES = {
+    "fleet.yaml": "clusters: {eu: {provider: context}}\n",
+    "local.yaml": "clusters: {eu: {provider: local}}\n",
+    "mapped.yaml": "clusters: {eu: {provider: context, tenants: [{model: existing, mapping: tenants.yaml}]}}\n",
+    "tenants.yaml": "tenants: [{name: a, namespaces: [a], personas: {dev: {user: ann}}}]\n",
+}
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    for name, text in FILES.items():
+        Path(name).write_text(text)
+
+
+def printed(line: str) -> str:
+    done = CliRunner().invoke(app, line.split())
+    assert done.exit_code == 0, done.output
+    return done.stdout
+
+
+def by_kind(text: str) -> dict[str, Any]:
+    return {obj["kind"]: obj for obj in yaml.safe_load_all(text) if obj and obj["kind"] != "Namespace"}
+
+
+def test_the_job_impersonates_only_the_personas_of_a_mapping() -> None:
+    """Without one it impersonates no user, and with a fleet it has no role at all."""
+    assert "impersonate" not in printed("install")
+    rules = by_kind(printed("install --tenants tenants.yaml"))["ClusterRole"]["rules"]
+    assert [r["resourceNames"] for r in rules if "impersonate" in r["verbs"]] == [["ann"], ["system:authenticated"]]
+    assert "ClusterRole" not in printed("install --fleet mapped.yaml --file tenants.yaml")
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (["--schedule", "0 25 * * *"], "invalid schedule"),
+        (["--schedule", "0 2 30 2 *"], "never occurs"),
+        (["--namespace", "kube-system"], "restrict the pods"),
+        (["--shards", "4"], "--fleet and --bucket"),
+        (["--fleet", "local.yaml"], "the job cannot create one"),
+        (["--fleet", "mapped.yaml"], "add them with --file"),
+        (["--", "--paralel", "2"], "--parallel"),
+        (["--", "--notify", "https://example.com/secret"], "K8SHA_NOTIFY"),
+        (["--", "--notify-team", "data=https://example.com/secret"], "TEAM=env:KEY"),
+        (["--", "--notify-team", "https://example.com/secret?a=b"], "TEAM=RECEIVER"),
+        (["--", "--team-label", "team=data"], "is not a label key"),
+    ],
+)
+def test_mistakes_show_before_the_first_night(options: list[str], message: str) -> None:
+    """No manifest is printed."""
+    done = CliRunner().invoke(app, ["install", *options])
+    assert (done.exit_code, done.stdout) == (2, "")
+    assert message in done.output
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="there is no helm on PATH; `ci/tools` gets it from conda-forge")
+@pytest.mark.parametrize(
+    ("options", "values"),
+    [
+        ("", ""),
+        (
+            "-- --team-label=squad --team-pages --notify-team=data=env:DATA_URL --team-link=https://example.com/x",
+            "--set teamLabels={squad},teamPages=true,teamReceivers.data=DATA_URL,teamLink=https://example.com/x",
+        ),
+        ("--tenants tenants.yaml", r"--set-file files.tenants\.yaml=tenants.yaml --values role.yaml"),
+        (
+            "--fleet fleet.yaml --shards 4 --bucket s3://b/p --metrics-port 9464 -- --keep=7",
+            r"--set-file files.fleet\.yaml=fleet.yaml --set shards=4,bucket=s3://b/p,metricsPort=9464,args={--keep=7}",
+        ),
+    ],
+)
+def test_the_chart_renders_the_same_objects(options: str, values: str) -> None:
+    """Field by field."""
+    Path("role.yaml").write_text(printed("rbac --tenants tenants.yaml"))
+    command = ["helm", "template", "k8sha", CHART, "--namespace=k8sha", "--kube-version=1.34.0", *values.split()]
+    assert by_kind(processes.run(command, timeout=120).stdout) == by_kind(printed(f"install {options}"))

@@ -1,0 +1,52 @@
+"""The linter reports a broken reference of a route only if the manifests show that it is broken."""
+
+from __future__ import annotations
+
+import pytest
+
+from pytest_k8sha.rules.lint import objects, route_rules
+from pytest_k8sha.rules.lint.files import Text
+from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+
+API = "gateway.networking.k8s.io/v1"
+
+
+def document(api_version: str, kind: str, place: str, spec: str) -> str:
+    namespace, _, name = place.rpartition("/")
+    meta = f"{{name: {name}, namespace: {namespace}}}" if namespace else f"{{name: {name}}}"
+    return f"---\napiVersion: {api_version}\nkind: {kind}\nmetadata: {meta}\nspec: {spec}\n"
+
+
+def route(backend: str = "name: web", place: str = "shop/web", api_version: str = API) -> str:
+    spec = f"{{parentRefs: [{{name: edge, namespace: infra}}], rules: [{{backendRefs: [{{{backend}, port: 80}}]}}]}}"
+    return document(api_version, "HTTPRoute", place, spec)
+
+
+def service(place: str) -> str:
+    return document("v1", "Service", place, "{ports: [{port: 80}]}")
+
+
+def gateway(name: str, namespaces: str) -> str:
+    listener = f"{{name: web, port: 80, protocol: HTTP, allowedRoutes: {{namespaces: {namespaces}}}}}"
+    return document(API, "Gateway", f"infra/{name}", f"{{gatewayClassName: envoy, listeners: [{listener}]}}")
+
+
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [
+        (route(), []),
+        (route() + service("shop/web"), []),
+        (route() + service("shop/shop"), ["missing-service:shop/web"]),
+        (route(api_version="policy.linkerd.io/v1beta3") + service("shop/shop"), []),
+        (route("name: web, namespace: bank") + service("shop/web"), []),
+        (route("name: web, namespace: bank") + service("bank/web"), ["missing-reference-grant:bank/web"]),
+        (route() + gateway("egde", "{from: All}"), ["missing-parent:infra/edge"]),
+        (route() + gateway("edge", "{from: Same}"), ["route-not-allowed:infra/edge"]),
+        (route(place="web") + gateway("edge", "{from: Same}"), []),
+        (route() + gateway("edge", "{from: Selector, selector: {matchLabels: {public: 'yes'}}}"), []),
+    ],
+)
+def test_only_what_the_manifests_show_fails(text: str, codes: list[str]) -> None:
+    """The Gateway, the Service, the grant and the labels of the namespace may all be in other manifests."""
+    applied = ManifestSet(objects.read(Text("routes.yaml", text)).manifests, "default")
+    assert [result.code for result in route_rules.references(applied) if result.ok is False] == codes

@@ -1,0 +1,45 @@
+"""The linter imports the rules of a system only for input that mentions it."""
+
+from __future__ import annotations
+
+import subprocess  # noqa: TID251 - only a new interpreter shows what is imported
+import sys
+
+from pytest_k8sha.rules.lint.system_rules import LINT_RULES, LintRules, terms_of
+
+PLAIN = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: web}}
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: "web:1"}]}}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: web}
+data: {level: debug}
+"""
+PROGRAM = """
+import sys
+from pytest_k8sha.rules.lint import files, linter
+assert linter.lint(files.Texts([files.Text("web.yaml", sys.stdin.read())])).judged
+print(*sys.modules)
+"""
+
+
+def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
+    output = subprocess.run([sys.executable, "-c", PROGRAM], input=PLAIN, text=True, capture_output=True, check=True)
+    optional = {f"{system.package}.lint_rules" for system, _ in LINT_RULES.items() if terms_of(system)}
+    assert "pytest_k8sha.systems.istio.lint_rules" in optional
+    assert {*output.stdout.split()} & {"promql_parser", "pydantic", *optional} == set()
+
+
+def test_the_terms_of_a_system_cover_its_own_kinds() -> None:
+    """The other groups are those whose objects a rule judges only if they name the system."""
+    others = {"cert-manager.io", "types.kubefed.io", "helm.toolkit.fluxcd.io", "argoproj.io", "monitoring.coreos.com"}
+    for system, rules in LINT_RULES.items():
+        if terms := terms_of(system):
+            assert rules == LintRules(objects=rules.objects), system.name
+            groups = {group for group, _ in rules.objects if "." in group and not group.endswith(".k8s.io")} - others
+            assert [group for group in groups if not any(term in group for term in terms)] == [], system.name

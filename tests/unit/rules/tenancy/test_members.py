@@ -1,0 +1,114 @@
+"""Which subjects are bound in a tenant's namespaces, and where the rights of a role come from."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.tenancy import grants
+from pytest_k8sha.rules.tenancy.access import Pair
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.suites.tenancy.bound_subjects import judge_members
+from tests.unit.uncached import uncached
+
+PLATFORM = {"kind": "Group", "name": "sre"}
+
+
+def tenant(name: str, *members: str) -> Tenant:
+    order = TenantOrder.model_validate({"name": name, "expects": {"members": [*members]}})
+    developer = Persona(None, "developer", user=f"{name}-dev", groups=(f"{name}:devs",))  # type: ignore[arg-type]
+    return Tenant(None, name, (name,), {"developer": developer}, order=order)  # type: ignore[arg-type]
+
+
+def judged(*subjects: dict[str, Any], members: tuple[str, ...] = ()) -> Judge:
+    """Of two tenants, with these subjects bound in the first, and the platform's group in both."""
+    bindings = {"acme": [*subjects, PLATFORM], "globex": [PLATFORM]}
+
+    def listed(namespace: str) -> list[dict[str, Any]]:
+        metadata = {"name": "guests", "namespace": namespace}
+        role = {"kind": "ClusterRole", "name": "view"}
+        return [{"metadata": metadata, "roleRef": role, "subjects": bindings[namespace]}] if namespace else []
+
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=listed))
+    judge = Judge()
+    judge_members(judge, uncached(cluster), [tenant("acme", *members), tenant("globex")])
+    return judge
+
+
+@pytest.mark.parametrize(
+    ("subject", "verdict"),
+    [
+        ({"kind": "User", "name": "acme-dev"}, Verdict.PASSED),
+        ({"kind": "Group", "name": "acme:devs"}, Verdict.PASSED),
+        ({"kind": "ServiceAccount", "name": "app"}, Verdict.PASSED),
+        ({"kind": "ServiceAccount", "name": "argocd", "namespace": "argocd"}, Verdict.PASSED),
+        ({"kind": "Group", "name": "system:serviceaccounts:acme"}, Verdict.PASSED),
+        ({"kind": "User", "name": "contractor"}, Verdict.INCONCLUSIVE),
+        ({"kind": "User", "name": "globex-dev"}, Verdict.FAILED),
+        ({"kind": "Group", "name": "globex:devs"}, Verdict.FAILED),
+        ({"kind": "ServiceAccount", "name": "app", "namespace": "globex"}, Verdict.FAILED),
+        ({"kind": "Group", "name": "system:serviceaccounts:globex"}, Verdict.FAILED),
+        ({"kind": "Group", "name": "system:authenticated"}, Verdict.FAILED),
+        ({"kind": "User", "name": "system:anonymous"}, Verdict.FAILED),
+    ],
+)
+def test_which_subjects_may_be_bound(subject: dict[str, Any], verdict: Verdict) -> None:
+    """Members and the platform's accounts; of a user whom no tenant names the tenant is unknown."""
+    judge = judged(subject)
+    assert judge.conclude()[0] is verdict
+    if verdict is not Verdict.PASSED:
+        assert "RoleBinding acme/guests" in judge.conclude()[1]
+
+
+def test_a_tenant_names_its_further_members() -> None:
+    """A description has a few personas, and a team has more people."""
+    assert judged({"kind": "User", "name": "contractor"}, members=("contractor",)).conclude()[0] is Verdict.PASSED
+
+
+DEFAULTS = {"kubernetes.io/bootstrapping": "rbac-defaults"}
+SELECTOR = {"matchLabels": {"rbac.authorization.k8s.io/aggregate-to-edit": "true"}}
+ESCALATE = {"apiGroups": ["rbac.authorization.k8s.io"], "resources": ["roles"], "verbs": ["escalate"]}
+ACT = {"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["impersonate"]}
+
+
+def role(name: str, *rules: dict[str, Any], **labels: str) -> dict[str, Any]:
+    return {"metadata": {"name": name, "labels": {**labels, **SELECTOR["matchLabels"]}}, "rules": [*rules]}
+
+
+EDIT = {
+    "metadata": {"name": "edit", "labels": DEFAULTS},
+    "rules": [ESCALATE, ACT],
+    "aggregationRule": {"clusterRoleSelectors": [SELECTOR]},
+}
+ROLES = [EDIT, role("system:aggregate-to-edit", ACT, **DEFAULTS), role("team-roles", ESCALATE)]
+REASON = 'RBAC: allowed by RoleBinding "devs/acme" of ClusterRole "edit" to Group "acme:devs"'
+
+
+def explained(pair: Pair) -> str:
+    cluster: Any = SimpleNamespace(
+        resource=lambda *_: SimpleNamespace(find=lambda *_: EDIT), snapshot=SimpleNamespace(list=lambda *_: ROLES)
+    )
+    return grants.explain(cluster, REASON, pair)
+
+
+def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
+    """Taken out of the aggregating role, the rule is there again within a second
+    (https://kubernetes.io/docs/reference/access-authn-authz/rbac/#aggregated-clusterroles)."""
+    reason = explained(Pair("escalate", "rbac.authorization.k8s.io", "roles"))
+    assert 'aggregates from ClusterRole "team-roles"' in reason
+    assert 'remove the rule from ClusterRole "team-roles"' in grants.remedy(reason)
+    assert grants.usual_in(["acme"], reason) == ""
+
+
+def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
+    """Everywhere else it is a breach, and the remedy is another role: the API server restores this one."""
+    reason = explained(Pair("impersonate", "", "serviceaccounts"))
+    assert 'ClusterRole "edit" of Kubernetes' in grants.usual_in(["acme"], reason)
+    assert grants.usual_in(["globex"], reason) == ""
+    assert grants.usual_in(["acme"], reason.replace('"edit"', '"cluster-admin"')) == "", "no role for users"
+    assert "to a role of your own" in grants.remedy(reason)

@@ -1,0 +1,188 @@
+"""Budgets and updates, by the arithmetic of Kubernetes' own controllers."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.rules.workloads import budgets
+from tests import detection
+from tests.unit.workload_sample import bad, budget, inventory, service, strangers, thing, verdicts, workload
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected", "stay"),
+    [
+        ({"minAvailable": 2}, 3, 2),
+        ({"minAvailable": "50%"}, 3, 2),
+        ({"minAvailable": "100%"}, 3, 3),
+        ({"maxUnavailable": 1}, 3, 2),
+        ({"maxUnavailable": "30%"}, 3, 2),
+        ({"maxUnavailable": "100%"}, 3, 0),
+        ({"maxUnavailable": 5}, 3, 0),
+        ({}, 3, 3),
+    ],
+)
+def test_what_must_stay(spec: dict[str, object], expected: int, stay: int) -> None:
+    """As getExpectedPodCount of the disruption controller: both percentages round up; without a bound none may go."""
+    assert budgets.desired_healthy(budget(**spec), expected) == stay
+
+
+@given(st.integers(0, 200), st.integers(0, 1000))
+def test_rounding_up_and_down_are_one_apart_at_most(percent: int, total: int) -> None:
+    """A percentage rounded up is the one rounded down, or one more."""
+    up, down = (budgets.scaled(f"{percent}%", total, up=up) for up in (True, False))
+    assert 0 <= up - down <= 1
+    assert down * 100 <= percent * total <= up * 100
+
+
+@pytest.mark.parametrize("value", ["", "ten", "10", "-5%", "%"])
+def test_a_damaged_percentage_counts_as_nothing(value: str) -> None:
+    """The API server refuses such texts; here they must not raise."""
+    assert budgets.scaled(value, 10, up=True) == 0
+
+
+def test_each_workload_has_one_budget() -> None:
+    """None and two are breaches; a single replica needs none; the message says what other budgets select."""
+    found = inventory(
+        workload("web"),
+        workload("two"),
+        workload("bare"),
+        workload("one", replicas=1),
+        budgets=[budget(), budget("a", "two"), budget("b", "two"), budget("c", "bear")],
+    )
+    seen = list(budgets.coverage(found))
+    assert verdicts(seen) == {
+        "Deployment shop/web": True,
+        "Deployment shop/two": False,
+        "Deployment shop/bare": False,
+        "Deployment shop/one": None,
+    }
+    assert "2 PodDisruptionBudgets" in bad(seen)[0].seen
+    assert "c (selects app=bear)" in bad(seen)[1].seen
+
+
+def test_a_budget_lets_one_go_and_keeps_one() -> None:
+    """minAvailable of all blocks, maxUnavailable of all protects nothing; with an autoscaler its minimum counts."""
+    scaler = thing("HorizontalPodAutoscaler", minReplicas=2, scaleTargetRef={"kind": "Deployment", "name": "web"})
+    found = inventory(
+        workload("web"), workload("job"), budgets=[budget(minAvailable=2), budget("job", "job", maxUnavailable="100%")]
+    )
+    assert verdicts(budgets.satisfiable(found)) == {
+        "PodDisruptionBudget shop/web": True,
+        "PodDisruptionBudget shop/job": False,
+    }
+    found.autoscalers = [scaler]
+    assert [one.subject for one in bad(budgets.satisfiable(found))] == [
+        "PodDisruptionBudget shop/web",
+        "PodDisruptionBudget shop/job",
+    ]
+
+
+def test_a_budget_of_a_single_replica_blocks() -> None:
+    """The one replica must stay: no drain can finish, and the remedy is a second replica."""
+    (seen,) = budgets.satisfiable(inventory(workload(replicas=1), budgets=[budget(minAvailable=1)]))
+    assert (seen.ok, seen.code) == (False, "blocks-eviction")
+    assert "2 replicas" in seen.remedy
+
+
+FAILED = {
+    "conditions": [{"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "no scale"}]
+}
+
+
+@pytest.mark.parametrize(
+    ("status", "owned", "ok", "code", "says"),
+    [
+        ({"expectedPods": 3, "desiredHealthy": 2}, False, True, "", "allows 1"),
+        ({"expectedPods": 3, "desiredHealthy": 3}, False, False, "blocks-eviction", "Rollout shop/web"),
+        ({"expectedPods": 3, "desiredHealthy": 0}, False, False, "protects-no-pod", ""),
+        ({"expectedPods": 3, "desiredHealthy": 2, **FAILED}, False, False, "sync-failed", "no scale"),
+        ({}, False, None, "", "counts no pod"),
+        ({"expectedPods": 1, "desiredHealthy": 1}, True, None, "", "Cluster db"),
+    ],
+)
+def test_a_budget_of_foreign_pods_is_judged_by_its_count(
+    status: dict[str, Any], owned: bool, ok: bool | None, code: str, says: str
+) -> None:
+    """The inventory does not know the replicas of an Argo Rollout or an operator's cluster; the disruption controller
+    does. The budget that an operator made for its own primary blocks by design, and is no breach."""
+    one = {**budget(maxUnavailable=1), "status": status}
+    if owned:
+        one["metadata"]["ownerReferences"] = [{"kind": "Cluster", "name": "db"}]
+    (seen,) = budgets.satisfiable(inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0")))
+    assert (seen.ok, detection.codes([seen])) == (ok, [code] if code else [])
+    assert says in seen.seen
+
+
+@pytest.mark.parametrize(
+    ("strategy", "ok"),
+    [
+        ({}, True),  # 25 % of 3, rounded down, is none
+        ({"type": "Recreate"}, False),
+        ({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}, True),  # then one, as no update could begin else
+        ({"rollingUpdate": {"maxUnavailable": 1}}, True),
+        ({"rollingUpdate": {"maxUnavailable": 2}}, False),
+        ({"rollingUpdate": {"maxUnavailable": "100%"}}, False),
+    ],
+)
+def test_an_update_stays_within_the_budget(strategy: dict[str, object], ok: bool) -> None:
+    """maxUnavailable rounds down, as the Deployment controller does, and is held against the budget."""
+    found = inventory(workload(strategy=strategy), budgets=[budget(maxUnavailable=1)])
+    assert [one.ok for one in budgets.rollout(found)] == [ok]
+
+
+def test_stateful_updates() -> None:
+    """One at a time of three is well; of one it is an outage; OnDelete is an operator's decision."""
+    found = inventory(
+        workload("a", kind="StatefulSet"),
+        workload("b", kind="StatefulSet", replicas=1),
+        workload("c", kind="StatefulSet", updateStrategy={"type": "OnDelete"}),
+        services=[service("b", "b")],
+    )
+    assert [one.ok for one in budgets.rollout(found)] == [True, False, None]
+
+
+def test_an_update_without_surge_takes_the_only_replica() -> None:
+    """Where both limits round to nothing, one pod goes first (``ResolveFenceposts``)."""
+    strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}
+    assert [
+        result.ok
+        for result in budgets.rollout(inventory(workload(replicas=1, strategy=strategy), services=[service()]))
+    ] == [False]
+
+
+def test_a_budget_without_a_bound_blocks_every_drain() -> None:
+    """The message says what it lacks."""
+    (result,) = budgets.satisfiable(inventory(workload(), budgets=[budget()]))
+    assert not result.ok
+    assert "neither minAvailable nor maxUnavailable" in result.seen
+
+
+@pytest.mark.parametrize(("least", "ok"), [(7, True), (8, False)])
+def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int, ok: bool) -> None:
+    """An update takes one of eight pods away, whichever of the two workloads it is."""
+    both = [workload(name, replicas=4, labels={"app": "web"}) for name in ("stable", "canary")]
+    results = budgets.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
+    assert [result.ok for result in results] == [ok, ok]
+
+
+def test_a_single_writer_is_not_told_to_run_twice() -> None:
+    """The remedy for a database on one claim is replication."""
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "mysql"}}]
+    pod = {"containers": [{"name": "db", "ports": [{"containerPort": 3306}]}], "volumes": volumes}
+    (result,) = budgets.rollout(
+        inventory(workload(replicas=1, pod=pod, strategy={"type": "Recreate"}), services=[service()])
+    )
+    assert result.code == "recreate-strategy"
+    assert all(term in result.remedy for term in ("replicate", "mysql"))
+
+
+def test_a_cluster_without_budgets_is_not_inconclusive() -> None:
+    """AVL-PDB-001 has that finding; AVL-PDB-002 has nothing to judge."""
+    with pytest.raises(NotEvaluated, match="there is no PodDisruptionBudget"):
+        list(budgets.satisfiable(inventory(workload())))

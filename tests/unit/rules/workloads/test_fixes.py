@@ -1,0 +1,169 @@
+"""A finding gets no fix where one could interrupt the workload. tests/mutants proves the fixes that are offered."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import budgets, container_probes, container_shutdown, references, spread, updates
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from tests.unit.workload_sample import budget, nodes, pods, service, thing, workload
+
+Object = dict[str, Any]
+CONTAINER = {"name": "web", "image": "web:1", "ports": [{"name": "http", "containerPort": 8080}]}
+CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+APART = [{"topologyKey": HOST, "labelSelector": {"matchLabels": {"app": "web"}}}]
+
+
+def web(pod: Object | None = None, container: Object | None = None, **spec: Any) -> Workload:
+    template = {"containers": [CONTAINER | (container or {})], **(pod or {})}
+    result = workload(pod=template, selector={"matchLabels": {"app": "web"}}, **spec)
+    result.obj["apiVersion"] = "apps/v1"
+    return result
+
+
+def quota(hard: Object, used: Object, **spec: Any) -> Object:
+    return {**thing("ResourceQuota", hard=hard, **spec), "status": {"hard": hard, "used": used}}
+
+
+def cluster(subject: Workload, *objects: Object, version: int = 34, size: int = 3, ready: bool = True) -> Inventory:
+    def listed(_: str, kind: str) -> list[Object]:
+        return [{"apiVersion": "policy/v1", **obj} for obj in objects if obj["kind"] == kind]
+
+    status = {"nodeInfo": {"kubeletVersion": f"v1.{version}.1-eks"}}
+    return Inventory(
+        workloads=[subject],
+        services=[service()],
+        budgets=listed("", "PodDisruptionBudget"),
+        autoscalers=listed("", "HorizontalPodAutoscaler"),
+        pods=pods(subject, *["node-0"] * subject.replicas, ready=ready),
+        nodes=[{**node, "status": status} for node in nodes(size)],
+        objects=listed,
+    )
+
+
+def fixes(check: Any, inventory: Inventory) -> list[Fix | None]:
+    judge = Judge()
+    check(inventory, judge)
+    failed = [finding.fix for finding in judge.findings if finding.verdict == "failed"]
+    assert failed
+    return failed
+
+
+def body(check: Any, inventory: Inventory) -> Any:
+    fix = fixes(check, inventory)[0]
+    assert fix
+    return fix.changes[0].body
+
+
+UNSAFE_ROLLOUTS = {
+    "not ready": cluster(web(), ready=False),
+    "paused": cluster(web(paused=True)),
+    "Recreate": cluster(web(strategy={"type": "Recreate"})),
+    "all at once": cluster(web(strategy={"rollingUpdate": {"maxUnavailable": "100%"}})),
+    "full quota": cluster(web(), quota({"pods": "3"}, {"pods": "3"})),
+    "scoped quota": cluster(web(), quota({"pods": "3"}, {"pods": "3"}, scopes=["BestEffort"])),
+    "quota needs a limit": cluster(web(), quota({"limits.cpu": "9"}, {})),
+    "host port": cluster(web(container={"ports": [{"containerPort": 80, "hostPort": 80}]})),
+    "anti-affinity": cluster(
+        web({"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": APART}}})
+    ),
+    "ReadWriteOnce": cluster(web(CLAIM), thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteOnce"])),
+    "minDomains": cluster(web({"topologySpreadConstraints": [{**APART[0], "minDomains": 3}]})),
+    "one member": cluster(web(kind="StatefulSet", replicas=1)),
+    "OnDelete": cluster(web(kind="StatefulSet", updateStrategy={"type": "OnDelete"})),
+    "no sleep action": cluster(web(), version=29),
+    "a hook that does more": cluster(
+        web(container={"lifecycle": {"preStop": {"exec": {"command": ["flush; sleep 0"]}}}})
+    ),
+}
+
+
+@pytest.mark.parametrize("inventory", UNSAFE_ROLLOUTS.values(), ids=UNSAFE_ROLLOUTS.keys())
+def test_no_unsafe_change_of_the_template(inventory: Inventory) -> None:
+    assert fixes(container_shutdown.check_shutdown, inventory) == [None]
+
+
+def test_the_sleep_is_added_to_the_grace_period() -> None:
+    """The patch has the changed fields only, and so no value of the environment."""
+    subject = web({"terminationGracePeriodSeconds": 60}, {"env": [{"name": "PASSWORD", "value": "hunter2"}]})
+    container = {"name": "web", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}
+    assert body(container_shutdown.check_shutdown, cluster(subject)) == {
+        "spec": {"template": {"spec": {"terminationGracePeriodSeconds": 70, "containers": [container]}}}
+    }
+
+
+def test_a_probe_with_headers_is_not_copied() -> None:
+    probe = {"httpGet": {"port": 80, "httpHeaders": [{"name": "Authorization", "value": "x"}]}, "periodSeconds": 1}
+    inventory = cluster(web(container={"readinessProbe": probe, "livenessProbe": probe}))
+    assert fixes(container_probes.check_probes, inventory) == [None]
+
+
+NO_SCALE_UP = {
+    "StatefulSet": cluster(web(kind="StatefulSet", replicas=1)),
+    "claim": cluster(web(CLAIM, replicas=1), thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteMany"])),
+    "database": cluster(web(container={"ports": [{"containerPort": 6379}]}, replicas=1)),
+    "Recreate": cluster(web(replicas=1, strategy={"type": "Recreate"})),
+    "one node": cluster(web(replicas=1), size=1),
+    "tied to a zone": cluster(web({"nodeSelector": {ZONE: "zone-0"}}, replicas=1), size=6),
+    "no quota for the surge pod": cluster(web(replicas=1), quota({"pods": "3"}, {"pods": "1"})),
+    "no nodeTaintsPolicy": cluster(web(replicas=1), version=25),
+}
+
+
+@pytest.mark.parametrize("inventory", NO_SCALE_UP.values(), ids=NO_SCALE_UP.keys())
+def test_no_second_replica_that_needs_a_decision_or_has_no_room(inventory: Inventory) -> None:
+    assert fixes(references.check_two_replicas, inventory) == [None]
+
+
+def test_more_replicas_come_with_a_budget_and_constraints() -> None:
+    [fix] = fixes(references.check_two_replicas, cluster(web(replicas=1), quota({"pods": "4"}, {"pods": "1"})))
+    assert fix
+    scale, create = fix.changes
+    assert (scale.body["spec"]["replicas"], create.body["spec"]["maxUnavailable"]) == (3, 1)
+    assert HOST in json.dumps(scale.body)
+    assert ZONE in json.dumps(scale.body)
+
+
+@pytest.mark.parametrize(("replicas", "keys"), [(4, [HOST, ZONE]), (8, [ZONE])])
+def test_two_constraints_only_if_they_cannot_block_each_other(replicas: int, keys: list[str]) -> None:
+    """With zones of 2, 1 and 1 nodes, at some point the emptiest node is not in an emptiest zone."""
+    fix = fixes(spread.check_constraints, cluster(web(replicas=replicas), size=4))[-1]
+    assert fix
+    patch = fix.changes[0].body
+    assert [item["topologyKey"] for item in patch["spec"]["template"]["spec"]["topologySpreadConstraints"]] == keys
+
+
+def test_a_new_budget_allows_what_an_update_does() -> None:
+    """With maxUnavailable: 1, the default strategy of eight replicas would become a finding."""
+    assert body(budgets.check_coverage, cluster(web(replicas=8)))["spec"]["maxUnavailable"] == 2
+
+
+def test_the_budget_of_two_members_is_not_relaxed() -> None:
+    inventory = cluster(web(kind="StatefulSet", replicas=2), budget(minAvailable=2))
+    assert fixes(budgets.check_satisfiable, inventory) == [None]
+
+
+def test_budgets_with_different_limits_are_not_deleted() -> None:
+    inventory = cluster(web(), budget(minAvailable=1), budget("other", maxUnavailable=1))
+    assert fixes(budgets.check_coverage, inventory) == [None]
+
+
+def test_recreate_stays_without_room_for_a_surge_pod() -> None:
+    subject = web(strategy={"type": "Recreate"})
+    assert body(updates.check_rolling_updates, cluster(subject))["spec"]["strategy"]["type"] == "RollingUpdate"
+    assert fixes(updates.check_rolling_updates, cluster(subject, quota({"pods": "3"}, {"pods": "3"}))) == [None]
+
+
+def test_the_finding_stays_if_the_objects_for_its_fix_cannot_be_read() -> None:
+    def fail(_: str, kind: str) -> list[Object]:
+        raise ApiError(503, method="GET", path=kind)
+
+    inventory = cluster(web())
+    inventory.objects = fail
+    assert fixes(container_shutdown.check_shutdown, inventory) == [None]

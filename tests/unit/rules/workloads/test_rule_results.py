@@ -1,0 +1,31 @@
+"""A rule's result is a finding."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.rules.workloads.results import RuleResult
+
+
+@pytest.mark.parametrize(
+    ("ok", "is_open", "verdict"),
+    [
+        (True, False, Verdict.PASSED),
+        (False, False, Verdict.FAILED),
+        (False, True, Verdict.FAILED),
+        (None, True, Verdict.INCONCLUSIVE),
+        (None, False, Verdict.NOT_EVALUATED),
+    ],
+)
+def test_the_verdict_follows_from_ok(*, ok: bool | None, is_open: bool, verdict: Verdict) -> None:
+    result = RuleResult("Pod a/b", ok, "seen", "rule", "remedy", open=is_open, code="code")
+    assert isinstance(result, Finding)
+    assert result.as_dict() == Finding("Pod a/b", verdict, "seen", "rule", "remedy", code="code").as_dict()
+
+
+def test_replace_updates_the_verdict() -> None:
+    result = replace(RuleResult("Pod a/b", ok=True, seen="seen", field="spec", code="code"), ok=False)
+    assert (result.verdict, result.field, result.code) == (Verdict.FAILED, "spec", "code")

@@ -1,0 +1,187 @@
+"""Spread: what a manifest asks for, and what became of it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads import spread
+from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE, report
+from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, verdicts, workload
+
+MINE = {"matchLabels": {"app": "web"}}
+OTHERS = {"matchLabels": {"app": "x"}}
+
+
+def constraint(key: str, **more: Any) -> dict[str, Any]:
+    base = {"topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": MINE}
+    return {**base, "nodeTaintsPolicy": "Honor", **more}
+
+
+def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any]:
+    term = {"topologyKey": key, "labelSelector": selector}
+    name = f"{how}DuringSchedulingIgnoredDuringExecution"
+    return {"podAntiAffinity": {name: [term if how == "required" else {"weight": 1, "podAffinityTerm": term}]}}
+
+
+@pytest.mark.parametrize(
+    ("pod", "nodes_ok", "zones_ok", "code"),
+    [
+        ({}, False, False, "missing-spread-constraint"),
+        ({"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]}, True, True, ""),
+        ({"topologySpreadConstraints": [constraint(HOST)]}, True, False, "missing-spread-constraint"),
+        (
+            {"topologySpreadConstraints": [constraint(HOST, whenUnsatisfiable="ScheduleAnyway")]},
+            False,
+            False,
+            "spread-not-enforced",
+        ),
+        (
+            {"topologySpreadConstraints": [constraint(HOST, maxSkew=3), constraint(ZONE, maxSkew=2)]},
+            False,
+            True,
+            "spread-not-enforced",
+        ),
+        (
+            {"topologySpreadConstraints": [constraint(HOST, labelSelector=OTHERS)]},
+            False,
+            False,
+            "spread-selector-mismatch",
+        ),
+        (
+            {"topologySpreadConstraints": [constraint(HOST, labelSelector=None)]},
+            False,
+            False,
+            "spread-selector-mismatch",
+        ),
+        ({"affinity": anti(HOST)}, True, False, "missing-spread-constraint"),
+        ({"affinity": anti(HOST, "preferred")}, False, False, "spread-not-enforced"),
+        ({"affinity": anti(ZONE, selector=OTHERS)}, False, False, "spread-selector-mismatch"),
+    ],
+)
+def test_only_a_binding_wish_about_its_own_pods_counts(
+    pod: dict[str, Any], nodes_ok: bool, zones_ok: bool, code: str
+) -> None:
+    """ScheduleAnyway, preferred, a skew of all three and a selector that misses are no promise; each is told apart."""
+    seen = list(spread.spread_constraints(inventory(workload(pod=pod))))
+    assert [one.ok for one in seen] == [nodes_ok, zones_ok]
+    assert not code or code in [one.code.partition(":")[0] for one in bad(seen)]
+
+
+def test_one_zone_is_no_matter_of_zones() -> None:
+    """On a cluster with one zone the rule about zones does not apply; one replica has nothing to spread."""
+    found = inventory(workload(), workload("one", replicas=1), nodes=nodes(3, zones=1))
+    assert list(verdicts(spread.spread_constraints(found)).values()) == [False, None, None]
+
+
+def test_a_lost_zone_must_not_count_as_empty() -> None:
+    """The default nodeTaintsPolicy keeps replacements Pending; a constraint that does not bind does no harm."""
+    keep = constraint(ZONE)
+    del keep["nodeTaintsPolicy"]
+    soft = {**keep, "whenUnsatisfiable": "ScheduleAnyway"}
+    for constraints, ok in (([keep], False), ([soft], True), ([constraint(ZONE)], True)):
+        seen = list(spread.replaceable(inventory(workload(pod={"topologySpreadConstraints": constraints}))))
+        assert [one.ok for one in seen] == [ok]
+
+
+def test_required_anti_affinity_needs_one_place_more() -> None:
+    """Three replicas on three nodes cannot be replaced; on four they can."""
+    found = workload(pod={"affinity": anti(HOST)})
+    assert [one.ok for one in spread.replaceable(inventory(found))] == [False]
+    assert [one.ok for one in spread.replaceable(inventory(found, nodes=nodes(4)))] == [True]
+
+
+def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
+    """A tainted control plane beside three nodes leaves no room for a fourth pod, unless the pods tolerate the taint:
+    by their template, or by what admission gave them."""
+    made, four = workload(pod={"affinity": anti(HOST)}), nodes(4)
+    four[3]["spec"] = {"taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}]}
+    everything = [{"operator": "Exists"}]
+    assert [one.ok for one in spread.replaceable(inventory(made, nodes=four))] == [False]
+    tolerant = workload(pod={"affinity": anti(HOST), "tolerations": everything})
+    assert [one.ok for one in spread.replaceable(inventory(tolerant, nodes=four))] == [True]
+    admitted = pods(made, "node-0")
+    admitted[0]["spec"]["tolerations"] = everything
+    assert [one.ok for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))] == [True]
+
+
+def test_placement_counts_ready_pods_where_they_are() -> None:
+    """Three on one node are a breach for nodes and zones; pods that are not ready do not count."""
+    web, api = workload(), workload("api")
+    together = [*pods(web, "node-0", "node-0", "node-0"), *pods(web, "node-1", ready=False)]
+    found = inventory(web, api, pods=[*together, *pods(api, "node-1", "node-2")])
+    seen = verdicts(spread.placement(found))
+    assert seen == {
+        "Deployment shop/web over nodes": False,
+        "Deployment shop/web over zones": False,
+        "Deployment shop/api over nodes": True,
+        "Deployment shop/api over zones": True,
+    }
+
+
+def test_no_pod_anywhere_is_a_breach() -> None:
+    """A workload whose pods are all Pending does not pass as spread."""
+    seen = bad(spread.placement(inventory(workload())))
+    assert len(seen) == 2
+    assert "ready: none" in seen[0].seen
+    assert len(bad(spread.losses(inventory(workload())))) == 2
+
+
+def test_the_worst_loss_is_named() -> None:
+    """Two of three on one node: its loss leaves one, too few for minAvailable 2, enough for a maxUnavailable."""
+    web = workload()
+    placed = pods(web, "node-0", "node-0", "node-1")
+    strict = inventory(web, pods=placed, budgets=[budget(minAvailable=2)])
+    first = bad(spread.losses(strict))[0]
+    assert first.subject == "Deployment shop/web without node node-0"
+    assert (first.code, "1 of 3" in first.seen) == ("below-min-available:node", True)
+    assert not bad(spread.losses(inventory(web, pods=placed, budgets=[budget(maxUnavailable=1)])))
+
+
+def test_pods_that_are_being_deleted_do_not_count() -> None:
+    """A terminating pod carries no service any more."""
+    web = workload()
+    placed = pods(web, "node-0", "node-1")
+    placed[0]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    assert spread.placed(inventory(web, pods=placed), web, HOST) == {"node-1": 1}
+
+
+def test_a_cordoned_node_is_still_in_its_zone() -> None:
+    """Two replicas in one zone stay that when one of their nodes takes no pods any more."""
+    web, four = workload(replicas=2), nodes(4, zones=2)
+    found = inventory(web, nodes=four[1:], resting=four[:1], pods=pods(web, "node-0", "node-2"))
+    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is False
+    assert [one.subject for one in bad(spread.losses(found))] == ["Deployment shop/web without zone zone-0"]
+
+
+def test_a_zone_that_is_down_is_still_a_zone() -> None:
+    """While one of two zones takes no pods, all replicas are in the other one: that is a breach, not one zone less."""
+    web, four = workload(replicas=2), nodes(4, zones=2)
+    found = inventory(web, nodes=four[::2], resting=four[1::2], pods=pods(web, "node-0", "node-2"))
+    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is False
+    assert [one.subject for one in bad(spread.losses(found))] == ["Deployment shop/web without zone zone-0"]
+
+
+@pytest.mark.parametrize(
+    ("places", "over", "without"),
+    [
+        (("node-0", "node-3"), None, None),  # node-3 may be in zone-0
+        (("node-0", "node-1", "node-3"), True, True),
+        (("node-3", "node-3"), None, None),
+    ],
+)
+def test_a_node_without_a_zone_is_no_zone_of_its_own(
+    places: tuple[str, ...], over: bool | None, without: bool | None
+) -> None:
+    """Where the verdict hangs on a pod whose zone is unknown, the subject is open, which is no pass of the check."""
+    web, four = workload(replicas=len(places)), nodes(4)
+    del four[3]["metadata"]["labels"][ZONE]
+    found = inventory(web, nodes=four, pods=pods(web, *places))
+    for seen, ok in ((list(spread.placement(found))[1], over), (list(spread.losses(found))[1], without)):
+        assert seen.ok is ok
+        judge = Judge()
+        report(judge, [seen])
+        assert judge.conclude()[0] is (Verdict.PASSED if ok else Verdict.INCONCLUSIVE)
