@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.model import Impact, ObjectRef, Severity, Verdict, nonce
     from pytest_k8sha.faults.probes.api import apiread, apiwrite
     from pytest_k8sha.faults.probes.availability import availability
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 _EXPORTS = {
     "Cluster": "pytest_k8sha.clusters.cluster",
+    "Finding": "pytest_k8sha.core.finding",
     "Fleet": "pytest_k8sha.clusters.fleet",
     "Impact": "pytest_k8sha.core.model",
     "Inconclusive": "pytest_k8sha.core.errors",
@@ -51,6 +53,7 @@ _EXPORTS = {
 
 __all__ = [
     "Cluster",
+    "Finding",
     "Fleet",
     "Impact",
     "Inconclusive",

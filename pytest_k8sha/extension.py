@@ -20,6 +20,7 @@ if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does t
     from pytest_k8sha.clusters.verbs.custom_readiness import ReadinessRule as ReadinessRule
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
+    from pytest_k8sha.core.finding import Finding as Finding
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore as DumpRestore
     from pytest_k8sha.disaster_recovery.databases.engine import Engine as Engine
     from pytest_k8sha.disaster_recovery.databases.engine import Replication as Replication
@@ -95,6 +96,7 @@ _EXPORTS = {
     "Enrollment": "faults.meshes.mesh:Enrollment",
     "ExemptingAnnotation": "rules.tenancy.policy_engines:ExemptingAnnotation",
     "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
+    "Finding": "core.finding:Finding",
     "GuestModel": "rules.tenancy.guests.model:GuestModel",
     "Inconclusive": "core.errors:Inconclusive",
     "IngressController": "rules.workloads.ingresses:IngressController",

@@ -88,3 +88,8 @@ def timeline(init: Any, self: Any, *args: Any, **fields: Any) -> None:
     if "demands" in fields:
         fields = {"objective": fields["demands"], "strip": fields, **fields}
     init(self, **fields)
+
+
+finding_ok = property(lambda finding: {"passed": True, "failed": False}.get(finding.verdict))
+finding_open = property(lambda finding: finding.verdict == "inconclusive")
+finding_field = property(lambda finding: finding.location.field)

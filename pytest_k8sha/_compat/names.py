@@ -1,6 +1,7 @@
 """Functions, classes and constants of earlier releases that were renamed or moved."""
 
 NAMES = {
+    "core.model": {"Finding": "core.finding:Finding"},
     "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
     "core.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
     "core.yaml_io.tree": {"MAX_DEPTH": "core.limits:DEPTH", "MAX_NODES": "core.limits:ALIASED_VALUES"},
@@ -731,8 +732,11 @@ NAMES = {
         "gateway_objects": "systems.gateway_api.route_apis:gateway_objects",
     },
     "rules.workloads.namespaces": {"SYSTEM": "_compat.constants:SYSTEM_NAMESPACES"},
+    "rules.workloads.results": {"RuleResult": "_compat.results:RuleResult", "report": "_compat.results:report"},
     "rules.workloads.model": {
-        "Seen": "RuleResult",
+        "RuleResult": "_compat.results:RuleResult",
+        "Seen": "_compat.results:RuleResult",
+        "report": "_compat.results:report",
         "ended": "is_terminated",
         "guards": "budget_selects",
         "serves": "rules.workloads.objects:is_serving",

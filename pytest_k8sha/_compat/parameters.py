@@ -108,6 +108,6 @@ PARAMETERS = {
     "rules.tenancy.pod_variants": "Violation.into(made=manifest,place=find_container) variants(places=positions)",
     "rules.tenancy.resource_limits": "left(found=quotas)",
     "rules.tenancy.template": "persona(who=persona_order) already_exists(what=kind)",
-    "rules.workloads.model": "report(found=findings)",
+    "_compat.results": "report(found=findings)",
 }
 """By current module: entries such as ``function,Class,Class.method(earlier=current)``, separated by spaces."""

@@ -22,7 +22,7 @@ from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import read
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.core.lazy import cached_property
-from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, Run, nonce
+from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, ObjectRef, Run, nonce
 from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.core.wait import eventually
 
@@ -101,6 +101,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     def __repr__(self) -> str:
         return f"<Cluster {self.name}, {self.state.provider}, up to {self.ceiling}>"
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(self.name, "Cluster")
 
     @cached_property
     def client(self) -> Client:

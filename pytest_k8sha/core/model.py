@@ -6,12 +6,9 @@ import re
 import secrets
 from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core.errors import UsageError
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.fix import Fix
 
 LABEL_RUN = "k8sha.dev/run"
 LABEL_OWNER = "k8sha.dev/owner"
@@ -90,7 +87,11 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, order=True)
 class ObjectRef:
-    """Names one object of a cluster. ``namespace`` is empty for cluster-scoped kinds."""
+    """Names one object of a cluster. ``namespace`` is empty for cluster-scoped kinds.
+
+    What is not stored in the API has no ``api_version``: the kinds ``Tenant``, ``Cluster`` and ``User``, and anything
+    that has only a name.
+    """
 
     kind: str
     name: str
@@ -108,51 +109,22 @@ class ObjectRef:
             api_version=obj.get("apiVersion", "v1"),
         )
 
+    @classmethod
+    def for_namespace(cls, name: str) -> ObjectRef:
+        return cls("Namespace", name)
+
+    @classmethod
+    def for_name(cls, name: str, kind: str = "") -> ObjectRef:
+        """The reference of something that is not stored in the API, such as a ``User`` or a measured operation."""
+        return cls(kind, name, api_version="")
+
+    def as_dict(self) -> dict[str, str]:
+        fields = {"kind": self.kind, "name": self.name, "namespace": self.namespace, "api_version": self.api_version}
+        return {key: value for key, value in fields.items() if key != "namespace" or value}
+
     def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
-
-
-@dataclass(frozen=True)
-class Finding:
-    """The result for one subject. ``rule`` is the promise that was checked, ``seen`` the observed state.
-
-    A failed finding is identified by its check, its object and ``code``, the cause code: ``single-replica``, or with
-    the Kubernetes values that distinguish two findings, ``missing-request:cpu``. A code never changes. ``name`` is the
-    object where ``subject`` has more than that, such as prose or the nodes of pods. ``cause`` is ``seen`` without the
-    details that change from run to run.
-    """
-
-    subject: str
-    verdict: Verdict
-    seen: str
-    rule: str = ""
-    remedy: str = ""
-    name: str = ""
-    cause: str = ""
-    code: str = field(default="", kw_only=True)
-    namespace: str = field(default="", kw_only=True)
-    """The namespace that the finding concerns, where ``name`` or ``subject`` is not ``Kind namespace/name``."""
-    team: str = field(default="", kw_only=True)
-    """The team that owns the object, where it differs from the owner of the namespace."""
-    fix: Fix | None = field(default=None, kw_only=True, compare=False)
-    targets: tuple[str, ...] = field(default=(), kw_only=True)
-    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. Not part of the identity."""
-
-    def as_dict(self) -> dict[str, Any]:
-        return {
-            "subject": self.subject,
-            "verdict": str(self.verdict),
-            "seen": self.seen,
-            "rule": self.rule,
-            "remedy": self.remedy,
-            **({"name": self.name} if self.name else {}),
-            **({"cause": self.cause} if self.cause else {}),
-            **({"code": self.code} if self.code else {}),
-            **({"namespace": self.namespace} if self.namespace else {}),
-            **({"team": self.team} if self.team else {}),
-            **({"targets": list(self.targets)} if self.targets else {}),
-            **({"fix": self.fix.as_dict()} if self.fix else {}),
-        }
+        name = f"{self.namespace}/{self.name}" if self.namespace else self.name
+        return f"{self.kind} {name}" if self.kind else name
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.model import Finding
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

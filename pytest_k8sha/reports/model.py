@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
-from pytest_k8sha.core import model
 from pytest_k8sha.core.errors import LOG
+from pytest_k8sha.core.finding import Finding as RuleFinding
+from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
-from pytest_k8sha.core.model import Severity, Verdict
+from pytest_k8sha.core.model import ObjectRef, Severity, Verdict
 from pytest_k8sha.reports.fields import Count, Counts, Else, Number, RecordedVerdict, Size, Words
 from pytest_k8sha.reports.selection import Selection as Selection
 from pytest_k8sha.reports.totals import Totals as Totals
@@ -45,7 +46,7 @@ _Severity = Annotated[
 
 
 @dataclass(frozen=True, slots=True)
-class Finding(model.Finding):
+class Finding(RuleFinding):
     """A finding as stored in a record."""
 
     subject: Words
@@ -60,6 +61,9 @@ class Finding(model.Finding):
     team: Words = field(default="", kw_only=True)
     fix: Annotated[Fix | None, Else(None)] = field(default=None, kw_only=True, compare=False)
     targets: _Texts = field(default=(), kw_only=True)
+    object: Annotated[ObjectRef | None, Else(None)] = field(default=None, kw_only=True, compare=False)
+    related: Annotated[tuple[ObjectRef, ...], Else(())] = field(default=(), kw_only=True, compare=False)
+    location: Annotated[Location, Else(Location())] = field(default=Location(), kw_only=True, compare=False)
     since: Words = ""
     """When an earlier run first reported it. Empty if it is new, or if the run was not compared."""
 
@@ -68,7 +72,7 @@ class Finding(model.Finding):
 
     def as_dict(self) -> dict[str, Any]:
         further = {"since": self.since, "accepted": self.accepted}
-        return model.Finding.as_dict(self) | {key: text for key, text in further.items() if text}
+        return RuleFinding.as_dict(self) | {key: text for key, text in further.items() if text}
 
 
 @dataclass(frozen=True)

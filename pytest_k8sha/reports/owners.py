@@ -12,7 +12,7 @@ from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.core.model import Finding
+    from pytest_k8sha.core.finding import Finding
 
 F = TypeVar("F", bound="Finding")
 

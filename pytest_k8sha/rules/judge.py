@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
-    from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.core.finding import Details
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
@@ -55,68 +56,43 @@ class Judge:
         """Returns a judge that adds to the same findings, and attributes violations to a namespace."""
         return replace(self, namespace=namespace)
 
-    def ok(self, subject: object, seen: str = "") -> None:
+    def add(self, findings: Iterable[Finding]) -> None:
+        """Records the findings of a rule."""
+        for finding in findings:
+            if finding.is_failed:
+                rule, remedy = finding.rule or self.rule, finding.remedy or self.remedy
+                finding = replace(finding, rule=rule, remedy=remedy, namespace=finding.namespace or self.namespace)
+            else:  # a record keeps many of these, and needs little of each
+                name = finding.name if finding.verdict is Verdict.INCONCLUSIVE else ""
+                finding = Finding(
+                    finding.subject,
+                    finding.verdict,
+                    finding.seen,
+                    name=name,
+                    object=finding.object,
+                    related=finding.related,
+                )
+            self.findings.append(finding)
+
+    def ok(self, subject: object, seen: str = "", **details: Unpack[Details]) -> None:
         """Records that the subject complies with the rule."""
-        self.findings.append(Finding(str(subject), Verdict.PASSED, seen))
+        self.add([Finding.passed(subject, seen, **details)])
 
-    def bad(
-        self,
-        subject: object,
-        *,
-        seen: str,
-        rule: str = "",
-        remedy: str = "",
-        name: str = "",
-        cause: str = "",
-        code: str = "",
-        namespace: str = "",
-        fix: Fix | None = None,
-    ) -> None:
-        """Records a violation. ``name`` and ``code`` identify the finding from run to run (see `Finding`)."""
-        rule, remedy, namespace = rule or self.rule, remedy or self.remedy, namespace or self.namespace
-        self.findings.append(
-            Finding(
-                str(subject), Verdict.FAILED, seen, rule, remedy, name, cause, code=code, namespace=namespace, fix=fix
-            )
-        )
+    def bad(self, subject: object, *, seen: str, **details: Unpack[Details]) -> None:
+        """Records a violation. See `Finding` for the arguments."""
+        self.add([Finding.failed(subject, seen, **details)])
 
-    def unsure(self, subject: object, seen: str, *, name: str = "") -> None:
+    def unsure(self, subject: object, seen: str, **details: Unpack[Details]) -> None:
         """Records an inconclusive result for the subject; ``seen`` gives the reason."""
-        self.findings.append(Finding(str(subject), Verdict.INCONCLUSIVE, seen, name=name))
+        self.add([Finding.inconclusive(subject, seen, **details)])
 
-    def skip(self, subject: object, reason: str) -> None:
+    def skip(self, subject: object, reason: str, **details: Unpack[Details]) -> None:
         """Records a skipped subject. It does not affect the verdict; the terminal and the report list it."""
-        self.findings.append(Finding(str(subject), Verdict.NOT_EVALUATED, reason))
+        self.add([Finding.skipped(subject, reason, **details)])
 
-    def that(
-        self,
-        condition: bool,  # noqa: FBT001
-        subject: object,
-        *,
-        seen: str,
-        rule: str = "",
-        remedy: str = "",
-        name: str = "",
-        cause: str = "",
-        code: str = "",
-        namespace: str = "",
-        fix: Fix | None = None,
-    ) -> bool:
-        """Calls `ok` if ``condition`` is true and `bad` otherwise. Returns ``condition``."""
-        if condition:
-            self.ok(subject, seen)
-        else:
-            self.bad(
-                subject,
-                seen=seen,
-                rule=rule,
-                remedy=remedy,
-                name=name,
-                cause=cause,
-                code=code,
-                namespace=namespace,
-                fix=fix,
-            )
+    def that(self, condition: bool, subject: object, *, seen: str, **details: Unpack[Details]) -> bool:  # noqa: FBT001
+        """Records a passed finding if ``condition`` is true, and a violation otherwise. Returns ``condition``."""
+        self.add([Finding.that(condition, subject, seen, **details)])
         return condition
 
     def control(self, condition: bool, what: str, *, remedy: str = "") -> bool:  # noqa: FBT001

@@ -24,7 +24,6 @@ from pytest_k8sha.faults.probes import canary, control_plane, failure_domains, t
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import inventory, spread
-from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.availability import eviction, leader_election
 from pytest_k8sha.suites.availability import pod_rescheduling as losing
 from tests.integration import local_clusters
@@ -136,7 +135,7 @@ def test_a_dead_api_server_is_found_by_any_login(three: Cluster, logins: dict[st
 
     def verdict(cluster: Cluster) -> tuple[Verdict, set[str]]:
         servers, judge = control_plane.known(cluster), Judge()
-        report(judge, control_plane.judge_health(servers, control_plane.answers(cluster, servers)))
+        judge.add(control_plane.judge_health(servers, control_plane.answers(cluster, servers)))
         failed = {finding.subject.split(" /")[0] for finding in judge.findings if finding.verdict is Verdict.FAILED}
         return judge.conclude()[0], {server.url for server in servers if str(server) in failed}
 

@@ -16,7 +16,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock, processes
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE

@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority
 from pytest_k8sha.core import processes
-from pytest_k8sha.core.model import Finding
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.judge import Judge

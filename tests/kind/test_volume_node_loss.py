@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import Finding
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import out_of_service

@@ -11,23 +11,16 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 ROOT = Path(__file__).parents[2]
-CAN_FAIL = re.compile(r"\.(?:bad|that)\(|\b(?:RuleResult|expect_denied|refused)\(")
+CAN_FAIL = re.compile(r"\.(?:bad|that|failed)\(|\b(?:expect_denied|refused)\(")
 CODE = re.compile(r"[a-z0-9]+(?:-[a-z0-9]+)*(?::.+)?")
 
 
 def can_fail(call: ast.Call) -> bool:
     """Whether a call may report a failed finding."""
     if isinstance(call.func, ast.Attribute):
-        return call.func.attr in {"bad", "that"}
+        return call.func.attr in {"bad", "that"} or ast.unparse(call.func) == "Finding.failed"
     name = getattr(call.func, "id", "")
-    if name == "RuleResult":
-        (ok,) = call.args[1:2] or [keyword.value for keyword in call.keywords if keyword.arg == "ok"]
-        return not all(isinstance(value, ast.Constant) and value.value is not False for value in branches(ok))
     return name == "expect_denied" or (name == "refused" and len(call.args) > 3)
-
-
-def branches(value: ast.expr) -> list[ast.expr]:
-    return [*branches(value.body), *branches(value.orelse)] if isinstance(value, ast.IfExp) else [value]
 
 
 def problems(source: str) -> Iterator[str]:
@@ -50,6 +43,6 @@ def test_every_call_that_can_fail_passes_a_code() -> None:
 
 def test_a_missing_or_malformed_code_is_reported() -> None:
     """The first three calls can fail; the others cannot, or have a code."""
-    calls = ["judge.bad(s)", "RuleResult(s, ok=n > 1)", "judge.that(a, s, code='No replica')"]
-    calls += ["RuleResult(s, None, t)", "RuleResult(s, ok=True)", "judge.bad(s, code='missing-request:cpu')"]
+    calls = ["judge.bad(s)", "Finding.failed(s, t)", "judge.that(a, s, code='No replica')"]
+    calls += ["Finding.skipped(s, t)", "Finding.passed(s)", "judge.bad(s, code='missing-request:cpu')"]
     assert [problem.partition(":")[0] for problem in problems("\n".join(calls))] == ["1", "2", "3"]

@@ -5,7 +5,8 @@ from __future__ import annotations
 import copy
 from typing import Any
 
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, RuleResult, Workload
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 
 NAMESPACE = "shop"
 
@@ -71,7 +72,7 @@ def inventory(*workloads: Workload, **more: Any) -> Inventory:
     return Inventory(workloads=list(workloads), **copy.deepcopy({"nodes": nodes(), **more}))
 
 
-def bad(found: Any) -> list[RuleResult]:
+def bad(found: Any) -> list[Finding]:
     """The breaches that a rule saw."""
     return [one for one in found if one.ok is False]
 

@@ -18,9 +18,9 @@ from pytest_k8sha.core import clock as _clock
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError, WaitTimeout
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.workloads.model import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -181,7 +181,7 @@ def _answer(cluster: Cluster, endpoint: Endpoint, path: str) -> Health | Request
 
 def judge_health(
     servers: list[Endpoint], responses: Mapping[tuple[str, str], Health | RequestError]
-) -> Iterator[RuleResult]:
+) -> Iterator[Finding]:
     """Checks that every health check of every API server passes, that none is excluded, and that all run the same.
 
     A server that is unreachable while another is reachable fails, because in-cluster clients are routed to it too.
@@ -193,10 +193,9 @@ def judge_health(
             answer = responses[endpoint.address, path]
             name = f"{endpoint} {path}"
             if isinstance(answer, RequestError):
-                yield RuleResult(
+                yield Finding.failed(
                     name,
-                    ok=False,
-                    seen=str(answer),
+                    str(answer),
                     rule=rule,
                     remedy="check the kube-apiserver of that member, or remove the endpoint from default/kubernetes",
                     code="api-server-unreachable",
@@ -206,13 +205,15 @@ def judge_health(
             problems = [f"{check} {answer.said[check]}" for check in answer.failed]
             problems += [f"{check} is excluded" for check in answer.excluded]
             problems += [f"{check} is missing, but expected or present on other servers" for check in absent]
-            yield RuleResult(
+            yield Finding.that(
+                answer.ok and not problems,
                 name,
-                ok=answer.ok and not problems,
-                seen="; ".join(problems) or f"{len(answer.said)} checks pass",
+                "; ".join(problems) or f"{len(answer.said)} checks pass",
                 rule=rule,
-                remedy="read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
-                "certificates, a poststarthook to an incomplete start",
+                remedy=(
+                    "read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
+                    "certificates, a poststarthook to an incomplete start"
+                ),
                 code="health-check-failed:" + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
             )
 
@@ -225,13 +226,13 @@ MIN_MEMBERS = 3
 """The minimum number of members that tolerates the loss of one: two of three are an etcd quorum, one of two is not."""
 
 
-def judge_number(servers: list[Endpoint]) -> Iterator[RuleResult]:
+def judge_number(servers: list[Endpoint]) -> Iterator[Finding]:
     """Checks that the cluster advertises at least `MIN_MEMBERS` API servers to its pods."""
     listed = ", ".join(f"{e.address}:{e.port}" for e in servers) or "none"
-    yield RuleResult(
+    yield Finding.that(
+        len(servers) >= MIN_MEMBERS,
         "the control plane",
-        ok=len(servers) >= MIN_MEMBERS,
-        seen=f"API servers: {len(servers)} in default/kubernetes: {listed}",
+        f"API servers: {len(servers)} in default/kubernetes: {listed}",
         rule=f"{MIN_MEMBERS} API servers or more, so that one can fail",
         remedy=f"add control-plane members until there are {MIN_MEMBERS}, each with its API server and etcd",
         name="kube-apiserver",
@@ -295,7 +296,7 @@ def identity_leases(cluster: Cluster) -> list[dict[str, Any]]:
     return cluster.resource("coordination.k8s.io/v1", "Lease").list("kube-system", labels=f"{IDENTITY}=kube-apiserver")
 
 
-def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now: float) -> Iterator[RuleResult]:
+def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now: float) -> Iterator[Finding]:
     """Checks that each API server's Lease is fresh, and that there is one for each endpoint.
 
     Leases that name their server's address are matched by address; otherwise they are counted.
@@ -309,26 +310,26 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             fresh.append(lease)
             skew = ahead(lease, now)
             renewal = f"{skew or f'renewed {seconds:.0f} s ago'}{_host(lease)}"
-            yield RuleResult(f"Lease {name}", ok=None if skew else True, seen=renewal, open=bool(skew))
+            yield (Finding.inconclusive if skew else Finding.passed)(f"Lease {name}", renewal)
             continue
         renewal = "never renewed" if seconds is None else f"last renewed {seconds:.0f} s ago"
-        yield RuleResult(
+        yield Finding.failed(
             f"Lease {name}",
-            ok=False,
-            seen=f"{renewal}{_host(lease)}: its API server is down or cannot write",
+            f"{renewal}{_host(lease)}: its API server is down or cannot write",
             rule=rule,
-            remedy="start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
-            f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`",
+            remedy=(
+                "start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
+                f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`"
+            ),
             code="lease-expired",
         )
     peers = {_peer(lease) for lease in fresh}
     paired = set() if "" in peers else peers
     for endpoint in servers:
         if paired and endpoint.address not in paired:
-            yield RuleResult(
-                str(endpoint),
-                ok=False,
-                seen=f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}",
+            yield Finding.failed(
+                endpoint,
+                f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}",
                 rule=rule,
                 remedy="check the kube-apiserver behind this endpoint, or remove it from default/kubernetes",
                 code="endpoint-without-lease",
@@ -336,19 +337,17 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
     listed = {endpoint.address for endpoint in servers}
     for lease in fresh:
         if paired and _peer(lease) not in listed:
-            yield RuleResult(
+            yield Finding.failed(
                 f"API server {_peer(lease)}",
-                ok=False,
-                seen=f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it",
+                f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it",
                 rule="every running API server is an endpoint of default/kubernetes",
                 remedy="check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)",
                 code="lease-without-endpoint",
             )
     if not paired and len(fresh) != len(servers):
-        yield RuleResult(
+        yield Finding.failed(
             "API servers",
-            ok=False,
-            seen=f"{len(servers)} endpoints in default/kubernetes, {len(fresh)} fresh Leases",
+            f"{len(servers)} endpoints in default/kubernetes, {len(fresh)} fresh Leases",
             rule="there are as many fresh Leases as API servers",
             remedy="find the API server without a Lease (feature gate APIServerIdentity off, or one host name for two)",
             name="kube-apiserver",

@@ -4,33 +4,34 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.faults.probes.control_plane import LEASE_SECONDS, OPENSHIFT, age, ahead
-from pytest_k8sha.rules.workloads.model import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 
-def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, operator: str = "") -> Iterator[RuleResult]:
+def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, operator: str = "") -> Iterator[Finding]:
     """Checks that each leader is elected, renews in time, and would be replaced after 15 s without a renewal. Durations
     that an ``operator`` sets, and users cannot change, are not evaluated."""
     for name, lease in leases.items():
         if lease is None and operator:
-            yield RuleResult(name, None, f"{operator} runs it, and does not expose its Lease")
+            yield Finding.skipped(name, f"{operator} runs it, and does not expose its Lease")
             continue
         if lease is None:
-            yield RuleResult(
+            yield Finding.failed(
                 name,
-                ok=False,
-                seen=f"there is no Lease kube-system/{name}: it is not running, or runs without leader election, so a "
-                "second instance would duplicate its work instead of standing by",
+                (
+                    f"there is no Lease kube-system/{name}: it is not running, or runs without leader election, so a "
+                    "second instance would duplicate its work instead of standing by"
+                ),
                 rule="the scheduler and the controller manager elect a leader",
                 remedy=f"start {name} on each member with --leader-elect=true",
                 code="no-leader-lease",
             )
             continue
         if renewal := ahead(lease, now):
-            yield RuleResult(name, None, renewal, open=True)
+            yield Finding.inconclusive(name, renewal)
             continue
         spec = lease.get("spec") or {}
         holder, duration = spec.get("holderIdentity") or "", int(spec.get("leaseDurationSeconds") or 0)
@@ -44,7 +45,7 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
         set_by = operator or ("OpenShift" if lease["metadata"].get("namespace") == OPENSHIFT else "")
         if duration > LEASE_SECONDS and set_by and not problems:
             reason = f"{holder} leads; {set_by} sets the lease duration to {duration} s, and users cannot change that"
-            yield RuleResult(name, None, reason)
+            yield Finding.skipped(name, reason)
             continue
         if duration > LEASE_SECONDS and not set_by:
             problems.append(
@@ -53,11 +54,13 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
                     f"set --leader-elect-lease-duration={LEASE_SECONDS}s (with a renew deadline of 10s)",
                 )
             )
-        yield RuleResult(
+        yield Finding.that(
+            not problems,
             name,
-            ok=not problems,
-            seen="; ".join(problem for problem, _ in problems)
-            or f"{holder} leads, renewed {seconds:.0f} s ago, lease of {duration} s",
+            (
+                "; ".join(problem for problem, _ in problems)
+                or f"{holder} leads, renewed {seconds:.0f} s ago, lease of {duration} s"
+            ),
             rule=f"a leader renews its Lease, and is replaced after {LEASE_SECONDS} s without a renewal",
             remedy="; ".join(fix for _, fix in problems),
             code="lease-duration-too-long" if leading else "no-leader",

@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.rules.workloads import node_roles
-from pytest_k8sha.rules.workloads.model import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -54,30 +55,30 @@ def managed_by(version: str, nodes: Iterable[Mapping[str, Any]]) -> ManagedServi
     return next(matching, None)
 
 
-def judge_number(service: ManagedService, servers: list[control_plane.Endpoint]) -> Iterator[RuleResult]:
+def judge_number(service: ManagedService, servers: list[control_plane.Endpoint]) -> Iterator[Finding]:
     """Checks that the cluster advertises as many API servers as the service guarantees. Its etcd is external, so two
     API servers tolerate the loss of one."""
     (result,) = control_plane.judge_number(servers)
-    if result.ok:
+    if result.is_passed:
         yield result
     elif service.api_servers:
         yield replace(
             result,
-            ok=len(servers) >= service.api_servers,
+            verdict=Verdict.PASSED if len(servers) >= service.api_servers else Verdict.FAILED,
             rule=f"{service.api_servers} API servers or more, as {service.name} guarantees",
             remedy=f"contact {service.name} support",
         )
     else:
         reason = f"{result.seen}; {service.name} runs the API servers, and several of them may share one address"
-        yield RuleResult(result.subject, None, reason)
+        yield Finding.skipped(result.subject, reason)
 
 
-def judge_identities(service: ManagedService, leases: Iterable[Mapping[str, Any]], now: float) -> Iterator[RuleResult]:
+def judge_identities(service: ManagedService, leases: Iterable[Mapping[str, Any]], now: float) -> Iterator[Finding]:
     """Checks that API servers renew their Leases. Stale Leases and the number of Leases are ignored: the service
     replaces API servers as the load changes, and a Lease remains for an hour."""
     fresh = [lease for lease in leases if control_plane.is_fresh(lease, now)]
     for lease in fresh:
         seconds = control_plane.age(lease, now)
-        yield RuleResult(f"Lease {lease['metadata']['name']}", ok=True, seen=f"renewed {seconds:.0f} s ago")
+        yield Finding.passed(f"Lease {lease['metadata']['name']}", f"renewed {seconds:.0f} s ago")
     if not fresh:
-        yield RuleResult("API servers", None, f"{service.name}, which runs them, shows no fresh Lease", open=True)
+        yield Finding.inconclusive("API servers", f"{service.name}, which runs them, shows no fresh Lease")

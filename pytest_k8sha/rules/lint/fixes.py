@@ -23,8 +23,9 @@ from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.objects import Manifest
-    from pytest_k8sha.rules.workloads.model import Object, RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Object, Workload
 
 MAX_UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
 _LIST_PARTS = re.compile(r"^(items\[\d+\]\.)+|(\[0\])+$")
@@ -148,9 +149,10 @@ FIELD_FIXES = {"string-expected", "quoted-value", "wrong-type"}
 rejects the object as it is written, so no running object has the old value, even in an immutable field."""
 
 
-def edits_for(manifest: Manifest, check: str, result: RuleResult) -> tuple[Edit, ...]:
+def edits_for(manifest: Manifest, check: str, result: Finding) -> tuple[Edit, ...]:
     """Returns the edits for one result, based on this manifest alone."""
-    finding = LintFinding(manifest.path, 0, 0, rules.rule_of(check), "note", result.field, result.seen, result.remedy)
+    field = result.location.field
+    finding = LintFinding(manifest.path, 0, 0, rules.rule_of(check), "note", field, result.seen, result.remedy)
     return Fixer(ManifestSet([manifest], manifest.namespace or DEFAULT)).with_fix(finding, manifest).edits
 
 

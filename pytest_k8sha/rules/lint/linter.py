@@ -29,11 +29,12 @@ from pytest_k8sha.rules.lint.tenants import definitions
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.lint.files import Text, Texts
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.lint.skipped import Skipped
-    from pytest_k8sha.rules.workloads.model import Object, RuleResult
+    from pytest_k8sha.rules.workloads.model import Object
 
 NOTHING_EVALUATED = 5
 
@@ -212,9 +213,9 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
         result.skipped.append(manifest.as_skipped(reason))
 
 
-def _finding(manifest: Manifest | None, rule: Rule, outcome: RuleResult, first_path: str) -> LintFinding:
+def _finding(manifest: Manifest | None, rule: Rule, outcome: Finding, first_path: str) -> LintFinding:
     """Builds a finding. A result without a manifest, such as for a namespace, is reported for the first file."""
-    line, column = manifest.node(outcome.field or "metadata.name")[0].key_place if manifest else (0, 0)
+    line, column = manifest.node(outcome.location.field or "metadata.name")[0].key_place if manifest else (0, 0)
     source = f" (from {manifest.source})" if manifest and manifest.source else ""
     return LintFinding(
         manifest.path if manifest else first_path,
@@ -222,7 +223,7 @@ def _finding(manifest: Manifest | None, rule: Rule, outcome: RuleResult, first_p
         column,
         rule,
         rule.severity,
-        outcome.field,
+        outcome.location.field,
         f"{outcome.subject}: {outcome.seen}{source}",
         outcome.remedy or rule.remedy,
         code=outcome.code,

@@ -9,13 +9,13 @@ from pytest_k8sha.core.registry import ExtensionPoint
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.workloads.model import RuleResult
 
-ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[RuleResult]]] = ExtensionPoint("route_linters")
+ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[Finding]]] = ExtensionPoint("route_linters")
 
 
-def references(applied: ManifestSet) -> Iterator[RuleResult]:
+def references(applied: ManifestSet) -> Iterator[Finding]:
     """Checks that the routes in the manifests refer to objects that exist."""
     for linter in ROUTE_LINTERS:
         yield from linter(applied)

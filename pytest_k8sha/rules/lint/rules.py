@@ -8,6 +8,7 @@ from functools import cache
 from typing import TYPE_CHECKING, cast
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Severity as CheckSeverity
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import Catalogue, spec_of
@@ -15,7 +16,7 @@ from pytest_k8sha.rules.lint import api_versions, route_rules, tenancy_rules
 from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.rules.workloads import budgets, conflicts, containers, ingresses, references, scale_down, spread
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
-    Judge = Callable[[ManifestSet], Iterable[RuleResult]]
+    Judge = Callable[[ManifestSet], Iterable[Finding]]
 
 SEVERITIES: dict[CheckSeverity, Severity] = {
     CheckSeverity.CRITICAL: "error",
@@ -38,52 +39,56 @@ SEVERITIES: dict[CheckSeverity, Severity] = {
 """The lint severity for each check severity."""
 
 
-def _selectors(applied: ManifestSet) -> Iterator[RuleResult]:
+def _selectors(applied: ManifestSet) -> Iterator[Finding]:
     """A selector may match pods that are in no manifest, or labels that the pods get at run time."""
     inventory = applied.inventory
     selecting = {subject(obj): obj["spec"].get("selector") for obj in (*inventory.services, *inventory.budgets)}
     for result in references.selectors(inventory):
         namespace = result.subject.split()[1].partition("/")[0]
-        if result.field.startswith("spec.selector"):
+        if result.location.field.startswith("spec.selector"):
             if not applied.shows_pods(namespace):
-                result = replace(result, ok=None, seen=f"the manifests do not show all pods of {namespace}", open=True)
+                result = result.as_inconclusive(f"the manifests do not show all pods of {namespace}")
             elif later := applied.later_labels(namespace, selecting[result.subject] or {}):
                 reason = f"pods may get the label {', '.join(later)} while they run"
-                result = replace(result, ok=None, seen=reason, open=True)
+                result = result.as_inconclusive(reason)
         yield result
 
 
-def _three_replicas(applied: ManifestSet) -> Iterator[RuleResult]:
+def _three_replicas(applied: ManifestSet) -> Iterator[Finding]:
     """Skips workloads with one replica, which AVL-WRK-001 reports."""
-    single = {result.subject for result in references.replicas(applied.inventory, 2) if result.ok is False}
+    single = {result.subject for result in references.replicas(applied.inventory, 2) if result.is_failed}
     return (result for result in references.replicas(applied.inventory, 3) if result.subject not in single)
 
 
-def _coverage(applied: ManifestSet) -> Iterator[RuleResult]:
+def _coverage(applied: ManifestSet) -> Iterator[Finding]:
     for result in budgets.coverage(applied.inventory):
-        if result.ok is False and not applied.complete:
-            result = replace(result, ok=None, seen="its budget may be in a manifest that cannot be read", open=True)
+        if result.is_failed and not applied.complete:
+            result = result.as_inconclusive("its budget may be in a manifest that cannot be read")
         yield result
 
 
-def _rollout(applied: ManifestSet) -> Iterator[RuleResult]:
+def _rollout(applied: ManifestSet) -> Iterator[Finding]:
     """Skips StatefulSets with one replica, which AVL-WRK-001 reports."""
-    return (result for result in budgets.rollout(applied.inventory) if result.ok or result.field != "spec.replicas")
+    return (
+        result
+        for result in budgets.rollout(applied.inventory)
+        if result.is_passed or result.location.field != "spec.replicas"
+    )
 
 
-def _images(applied: ManifestSet) -> Iterator[RuleResult]:
+def _images(applied: ManifestSet) -> Iterator[Finding]:
     """An image with a placeholder that a later step fills in, such as ``${IMAGE}``, is inconclusive."""
     for result in containers.images(applied.inventory):
         if "$" in result.seen:
-            result = replace(result, ok=None, seen="the image has a variable", open=True)
+            result = result.as_inconclusive("the image has a variable")
         yield result
 
 
-def _services_unknown(name: str, namespace: str) -> RuleResult:
-    return RuleResult(name, None, f"the manifests do not show all Services of {namespace}", open=True)
+def _services_unknown(name: str, namespace: str) -> Finding:
+    return Finding.inconclusive(name, f"the manifests do not show all Services of {namespace}")
 
 
-def _ingress_backends(applied: ManifestSet) -> Iterator[RuleResult]:
+def _ingress_backends(applied: ManifestSet) -> Iterator[Finding]:
     yield from route_rules.references(applied)
     checkable = []
     for ingress in applied.inventory.ingresses:
@@ -95,7 +100,7 @@ def _ingress_backends(applied: ManifestSet) -> Iterator[RuleResult]:
     yield from conflicts.ingress_backends(replace(applied.inventory, ingresses=checkable))
 
 
-def _stateful_services(applied: ManifestSet) -> Iterator[RuleResult]:
+def _stateful_services(applied: ManifestSet) -> Iterator[Finding]:
     checkable = []
     for workload in applied.inventory.workloads:
         if not workload.spec.get("serviceName") or applied.shows_services(workload.namespace):
@@ -109,7 +114,7 @@ def _autoscalers(inventory: Inventory) -> list[Object]:
     return [scaler for scaler in inventory.autoscalers if scaler["kind"] == "HorizontalPodAutoscaler"]
 
 
-def _autoscaler_targets(applied: ManifestSet) -> Iterator[RuleResult]:
+def _autoscaler_targets(applied: ManifestSet) -> Iterator[Finding]:
     inventory = applied.inventory
     scalers = []
     for scaler in _autoscalers(inventory):
@@ -119,11 +124,11 @@ def _autoscaler_targets(applied: ManifestSet) -> Iterator[RuleResult]:
     return references.autoscalers(replace(inventory, autoscalers=scalers), real=False)
 
 
-def _scale_down(applied: ManifestSet) -> Iterable[RuleResult]:
+def _scale_down(applied: ManifestSet) -> Iterable[Finding]:
     return scale_down.dips(replace(applied.inventory, autoscalers=_autoscalers(applied.inventory)))
 
 
-def _retries(applied: ManifestSet) -> Iterator[RuleResult]:
+def _retries(applied: ManifestSet) -> Iterator[Finding]:
     """The manifests rarely include the controller, so its settings are inferred from the Ingresses."""
     classes = {
         manifest.name: manifest.data
@@ -201,7 +206,7 @@ NEED_A_CLUSTER = {
 """The workload checks that cannot run on manifests, with what each reads from a cluster."""
 
 
-def judge(applied: ManifestSet) -> Iterator[tuple[str, RuleResult]]:
+def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
     """Yields the check id and the result for each rule and subject."""
     for files in SUITES.values():
         for rules in files.values():

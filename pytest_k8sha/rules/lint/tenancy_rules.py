@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.tenancy import grants, resource_limits
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.rbac_public import ALL_ACCOUNTS, PUBLIC_SUBJECTS, Roles, account_namespace, subjects_of
 from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -60,18 +60,18 @@ def _bindings(applied: ManifestSet, selected: Callable[[str], bool]) -> Iterator
             yield manifest, subjects
 
 
-def _without_finding(manifest: Manifest, roles: Roles) -> RuleResult:
+def _without_finding(manifest: Manifest, roles: Roles) -> Finding:
     """Passes only if the manifests show all rules of the binding's role."""
     name, role = f"{manifest.kind} {manifest.namespace}/{manifest.name}", roles.of(manifest.data)
     reference = "{kind} {name}".format_map(manifest.data["roleRef"])
     if role is None:
-        return RuleResult(name, None, f"{reference} is not in the manifests", open=True)
+        return Finding.inconclusive(name, f"{reference} is not in the manifests")
     if role.get("aggregationRule"):
-        return RuleResult(name, None, f"{reference} also aggregates ClusterRoles of the cluster", open=True)
-    return RuleResult(name, ok=True, seen="it grants only public information")
+        return Finding.inconclusive(name, f"{reference} also aggregates ClusterRoles of the cluster")
+    return Finding.passed(name, "it grants only public information")
 
 
-def default_accounts(applied: ManifestSet) -> Iterator[RuleResult]:
+def default_accounts(applied: ManifestSet) -> Iterator[Finding]:
     """No binding grants permissions to default service accounts, by name or through a group of service accounts."""
     roles = _roles(applied)
     for manifest, subjects in _bindings(applied, lambda name: name == ALL_ACCOUNTS or bool(account_namespace(name))):
@@ -79,16 +79,15 @@ def default_accounts(applied: ManifestSet) -> Iterator[RuleResult]:
             yield _without_finding(manifest, roles)
             continue
         names = ", ".join(name if name.startswith("Group ") else "ServiceAccount default" for name in subjects)
-        yield RuleResult(
+        yield Finding.failed(
             f"{manifest.kind} {manifest.namespace}/{manifest.name}",
-            ok=False,
-            seen=f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}",
+            f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}",
             field="subjects",
             code="default-account-bound",
         )
 
 
-def public_subjects(applied: ManifestSet) -> Iterator[RuleResult]:
+def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
     """No binding grants anonymous or all authenticated users more than the defaults, and no manifest widens a role that
     every cluster binds to them. Bindings to all service accounts are reported by `default_accounts`."""
     roles = _roles(applied)
@@ -106,9 +105,9 @@ def public_subjects(applied: ManifestSet) -> Iterator[RuleResult]:
             yield from (_failed(manifest, grant, "rules") for grant in excess[:1])
 
 
-def _failed(manifest: Manifest, grant: Grant, field: str) -> RuleResult:
+def _failed(manifest: Manifest, grant: Grant, field: str) -> Finding:
     name = f"{manifest.kind} {manifest.namespace}/{manifest.name}"
-    return RuleResult(name, ok=False, seen=grant.description, remedy=grant.remedy, field=field, code=grant.code)
+    return Finding.failed(name, grant.description, remedy=grant.remedy, field=field, code=grant.code)
 
 
 def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
@@ -130,7 +129,7 @@ def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
     return any(value_at(w.obj, "spec.template.spec.serviceAccountName") in accounts for w in workloads)
 
 
-def unused_policies(applied: ManifestSet) -> Iterator[RuleResult]:
+def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
     """Each NetworkPolicy is valid and, if the manifests include the pods, selects at least one."""
     manifests = _of_kind(applied, NETWORKING, "NetworkPolicy")
     if not manifests:  # importing their model takes longer than linting most folders
@@ -143,10 +142,9 @@ def unused_policies(applied: ManifestSet) -> Iterator[RuleResult]:
         problems: list[FileProblem] = []
         written = policy.read(manifest.data, {}, manifest.path, manifest.namespace, problems)
         for problem in problems:
-            yield RuleResult(
-                subject(manifest.data),
-                ok=False,
-                seen=problem.message,
+            yield Finding.failed(
+                manifest.data,
+                problem.message,
                 remedy="correct the field",
                 field=problem.field,
                 code=f"invalid-field:{problem.field}",
@@ -156,12 +154,12 @@ def unused_policies(applied: ManifestSet) -> Iterator[RuleResult]:
     for written in policies:
         if str(written) in without_pods and _has_pod_controller(applied, written.namespace):
             reason = f"a workload of {written.namespace} may create pods that no manifest shows"
-            yield RuleResult(f"NetworkPolicy {written}", None, reason, open=True)
+            yield Finding.inconclusive(f"NetworkPolicy {written}", reason)
             continue
-        yield RuleResult(
+        yield Finding.that(
+            str(written) not in without_pods,
             f"NetworkPolicy {written}",
-            ok=str(written) not in without_pods,
-            seen=without_pods.get(str(written), "it selects pods"),
+            without_pods.get(str(written), "it selects pods"),
             remedy="make spec.podSelector match spec.template.metadata.labels of the intended pods",
             field="spec.podSelector",
             code="selects-no-pods",
@@ -184,7 +182,7 @@ def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
     return pods
 
 
-def operations(applied: ManifestSet) -> Iterator[RuleResult]:
+def operations(applied: ManifestSet) -> Iterator[Finding]:
     """Each policy and webhook that validates new workloads also validates their updates."""
     for manifest in _of_kind(applied, ADMISSION, "ValidatingWebhookConfiguration"):
         for index, webhook in enumerate(manifest.data.get("webhooks") or []):
@@ -198,19 +196,19 @@ def operations(applied: ManifestSet) -> Iterator[RuleResult]:
         yield _operations(manifest.data, rule, "spec.matchConstraints.resourceRules")
 
 
-def _operations(obj: Object, rule: AdmissionRule, field: str) -> RuleResult:
+def _operations(obj: Object, rule: AdmissionRule, field: str) -> Finding:
     resources = rule.only_new()
     observation = f"{rule.name} validates {', '.join(resources)} on CREATE, but not on UPDATE"
-    return RuleResult(
-        subject(obj),
-        ok=not resources,
-        seen=observation if resources else "it validates updates",
+    return Finding.that(
+        not resources,
+        obj,
+        observation if resources else "it validates updates",
         field=field,
         code=f"update-not-validated:{rule.name.partition(' ')[2]}",
     )
 
 
-def quotas(applied: ManifestSet) -> Iterator[RuleResult]:
+def quotas(applied: ManifestSet) -> Iterator[Finding]:
     """A namespace with a ResourceQuota limits every resource that it shares with other namespaces."""
     by_namespace: dict[str, list[resource_limits.Quota]] = {}
     for manifest in _of_kind(applied, "", "ResourceQuota"):
@@ -221,14 +219,14 @@ def quotas(applied: ManifestSet) -> Iterator[RuleResult]:
         if all(name.startswith("count/") and "." in name for quota in written for name in quota.hard or [""]):
             continue  # it comes with an add-on, and limits only the number of its objects
         results = resource_limits.bounded(namespace, written)
-        unbounded = {result.subject.partition(": ")[2]: result.seen for result in results if not result.ok}
+        unbounded = {result.subject.partition(": ")[2]: result.seen for result in results if not result.is_passed}
         reasons = {reason: [name for name in unbounded if unbounded[name] == reason] for reason in unbounded.values()}
         indexes = applied.inventory.indexes
         pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
-        yield RuleResult(
+        yield Finding.that(
+            not unbounded,
             f"ResourceQuota {namespace}/{written[0].name}",
-            ok=not unbounded,
-            seen="; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited",
+            "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited",
             remedy=QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded),
             field="spec.hard",
             code="unbounded-resources",

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.model import Finding
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.tenancy.tenant import Persona
 
 LIMIT = 64 * 1024

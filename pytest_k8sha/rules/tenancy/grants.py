@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.model import Finding
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.tenancy.object_reader import Reader
     from pytest_k8sha.rules.tenancy.tenant import Persona
 

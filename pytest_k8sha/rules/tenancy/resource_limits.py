@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.quota_scopes import ORDINARY, Scope, scopes_of, uncounted
-from pytest_k8sha.rules.workloads.model import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -89,7 +89,7 @@ def quota_of(item: Mapping[str, Any]) -> Quota:
     )
 
 
-def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None) -> Iterator[RuleResult]:
+def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None) -> Iterator[Finding]:
     """Checks that each exhaustible resource has a quota, or several that together count every pod."""
     for resource in BOUNDED:
         # The API server accepts any name after count/, but only counts object kinds.
@@ -103,10 +103,10 @@ def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | N
             if uncounted_pods
             else ""
         )
-        yield RuleResult(
+        yield Finding.that(
+            bool(bounding) and not uncounted_pods,
             f"{namespace}: {resource}",
-            ok=bool(bounding) and not uncounted_pods,
-            seen=(partly or f"bounded {by}") if bounding else "no quota bounds it",
+            (partly or f"bounded {by}") if bounding else "no quota bounds it",
             remedy=(remedies or QuotaRemedies()).add_quota(resource),
             name=f"Namespace {namespace}",
             code=f"missing-quota:{resource}",

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.tenancy import credentials
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
@@ -52,6 +52,10 @@ class Persona:
 
     def __str__(self) -> str:
         return f"{self.role} ({self.user})"
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(str(self))
 
     @cached_property
     def user(self) -> str:
@@ -192,6 +196,10 @@ class Tenant:
 
     def __str__(self) -> str:
         return f"tenant {self.name}"
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(self.name, "Tenant")
 
     @property
     def namespace(self) -> str:

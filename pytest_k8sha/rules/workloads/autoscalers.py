@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, scale_to_zero
@@ -11,8 +12,8 @@ from pytest_k8sha.rules.workloads.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_autoscaler
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, RuleResult, age, subject
-from pytest_k8sha.rules.workloads.results import code_of, report, require
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, age
+from pytest_k8sha.rules.workloads.results import code_of, require
 from pytest_k8sha.rules.workloads.scale_to_zero import AutoscalerProblem
 from pytest_k8sha.rules.workloads.workload import long_running
 
@@ -40,10 +41,10 @@ WARM_UP = 300.0
 def check_autoscalers(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
     results = autoscalers(inventory, real="nodes:real" in cluster.capabilities.known)
-    report(judge, with_fixes(inventory, results, fix_autoscaler))
+    judge.add(with_fixes(inventory, results, fix_autoscaler))
 
 
-def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[RuleResult]:
+def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
     """Each HorizontalPodAutoscaler has a target, keeps two or more replicas, can add more, and can measure the load.
 
     ``real`` is false for simulated pods, which have no metrics.
@@ -62,19 +63,19 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[RuleResult]:
         idle = _idle(scaler, real=real)
         if idle and not problems and age(idle[1]) < WARM_UP:
             reason = f"{idle[0].observation}; it may still be waiting for its first metrics"
-            yield RuleResult(subject(scaler), None, reason, open=True)
+            yield Finding.inconclusive(scaler, reason)
             continue
         problems += [*(idle[:1] if idle else ()), *_source_problems(inventory, scaler)]
         if not problems and (reason := scale_to_zero.unread_minimum(inventory.indexes, scaler)):
-            yield RuleResult(subject(scaler), None, reason, open=True)
+            yield Finding.inconclusive(scaler, reason)
             continue
         if not problems and _is_worker(inventory, scaler):
-            yield RuleResult(subject(scaler), None, f"its target is {SINGLE_WORKER}")
+            yield Finding.skipped(scaler, f"its target is {SINGLE_WORKER}")
             continue
-        yield RuleResult(
-            subject(scaler),
-            ok=not problems,
-            seen="; ".join(problem.observation for problem in problems) or _range(scaler),
+        yield Finding.that(
+            not problems,
+            scaler,
+            "; ".join(problem.observation for problem in problems) or _range(scaler),
             rule="an autoscaler has a target, a minimum of 2, a maximum above it, and requests to measure against",
             remedy="; ".join(remedies.for_autoscaler(scaler, problem.remedy) for problem in problems),
             field=problems[0].field if problems else "",

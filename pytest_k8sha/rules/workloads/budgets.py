@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import operators, remedies, unmanaged_pods
@@ -15,9 +16,8 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
-from pytest_k8sha.rules.workloads.model import RuleResult, require, subject
+from pytest_k8sha.rules.workloads.model import require, subject
 from pytest_k8sha.rules.workloads.objects import owner_of
-from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.rules.workloads.updates import rollout
 
 if TYPE_CHECKING:
@@ -46,10 +46,10 @@ _LISTED = 5
     controls=REDUNDANCY,
 )
 def check_coverage(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, coverage(inventory), fix_coverage))
+    judge.add(with_fixes(inventory, coverage(inventory), fix_coverage))
 
 
-def coverage(inventory: Inventory) -> Iterator[RuleResult]:
+def coverage(inventory: Inventory) -> Iterator[Finding]:
     """Each workload of two or more replicas has a PodDisruptionBudget, and no pod has two: the eviction API then
     answers 500 (``EvictionREST.Create``). Pods in different roles may have different budgets."""
     for workload in inventory.scalable:
@@ -61,10 +61,10 @@ def coverage(inventory: Inventory) -> Iterator[RuleResult]:
         elif budgets:
             covered = sum(map(bool, of_pods))
             some = f", for {covered} of its {len(pods)} pods" if covered < len(pods) else ""
-            yield RuleResult(str(workload), ok=True, seen=f"PodDisruptionBudget {_names(budgets)}{some}")
+            yield Finding.passed(workload, f"PodDisruptionBudget {_names(budgets)}{some}")
         elif inventory.wanted(workload) < 2:
             reason = "one replica: a budget could only block every drain (see AVL-WRK-001)"
-            yield RuleResult(str(workload), None, reason)
+            yield Finding.skipped(workload, reason)
         else:
             yield _uncovered(inventory, workload)
     yield from unmanaged_pods.left_out(inventory)
@@ -74,20 +74,19 @@ def _names(budgets: list[Object]) -> str:
     return ", ".join(budget["metadata"]["name"] for budget in budgets[:_LISTED]) + (", …" if budgets[_LISTED:] else "")
 
 
-def _overlap(workload: Workload, budgets: list[Object]) -> RuleResult:
+def _overlap(workload: Workload, budgets: list[Object]) -> Finding:
     names, generated = _names(budgets), [budget for budget in budgets if owner_of(budget)]
     keep = f"; keep {_names(generated)}, which an operator would create again" if len(generated) == 1 else ""
-    return RuleResult(
-        str(workload),
-        ok=False,
-        seen=f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500",
+    return Finding.failed(
+        workload,
+        f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500",
         rule=_ONE_BUDGET,
         remedy=f"delete all but one of {names}, or make their spec.selector disjoint{keep}",
         code="overlapping-budgets",
     )
 
 
-def _uncovered(inventory: Inventory, workload: Workload) -> RuleResult:
+def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
     other_budgets = inventory.indexes.budgets[workload.namespace]
     unrelated = [
         f"{b['metadata']['name']} (selects {text(b.get('spec', {}).get('selector'))})" for b in other_budgets[:_LISTED]
@@ -99,10 +98,9 @@ def _uncovered(inventory: Inventory, workload: Workload) -> RuleResult:
     remedy = f"add a PodDisruptionBudget whose spec.selector matches {selector}, with spec.{limit}"
     if operator := workload.operator:
         remedy = f"enable the PodDisruptionBudget of {operator['kind']} {operator['name']}; if it has none, {remedy}"
-    return RuleResult(
-        str(workload),
-        ok=False,
-        seen=f"no PodDisruptionBudget matches its pods{near}" + (", …" if other_budgets[_LISTED:] else ""),
+    return Finding.failed(
+        workload,
+        f"no PodDisruptionBudget matches its pods{near}" + (", …" if other_budgets[_LISTED:] else ""),
         rule=_ONE_BUDGET,
         remedy=remedy,
         cause="no PodDisruptionBudget matches its pods",
@@ -120,10 +118,10 @@ def _uncovered(inventory: Inventory, workload: Workload) -> RuleResult:
     controls=REDUNDANCY,
 )
 def check_satisfiable(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, satisfiable(inventory), fix_budget))
+    judge.add(with_fixes(inventory, satisfiable(inventory), fix_budget))
 
 
-def satisfiable(inventory: Inventory) -> Iterator[RuleResult]:
+def satisfiable(inventory: Inventory) -> Iterator[Finding]:
     """Each budget allows at least one eviction, and keeps at least one pod. Raises `NotEvaluated` without a budget."""
     require(inventory.budgets, "PodDisruptionBudget")
     unmanaged: dict[str, dict[str, None]] = {}
@@ -140,7 +138,7 @@ def satisfiable(inventory: Inventory) -> Iterator[RuleResult]:
         elif names:
             yield _counted(budget, names)
         else:
-            yield RuleResult(subject(budget), None, "it matches the pods of no workload (see AVL-SEL-001)")
+            yield Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
 
 
 def drain_handling(inventory: Inventory, budget: Object) -> str:
@@ -150,7 +148,7 @@ def drain_handling(inventory: Inventory, budget: Object) -> str:
     return operators.drain_handling(owner_of(budget)) if redundant else ""
 
 
-def _of_workloads(inventory: Inventory, budget: Object, names: str) -> RuleResult:
+def _of_workloads(inventory: Inventory, budget: Object, names: str) -> Finding:
     workloads, (selected, stay) = inventory.selected_by(budget), counts(inventory, budget)
     result = _satisfiable(budget, names, selected, stay)
     if any(workload.derived for workload in workloads):  # maxUnavailable needs an owner with a scale subresource
@@ -158,7 +156,7 @@ def _of_workloads(inventory: Inventory, budget: Object, names: str) -> RuleResul
     if selected > stay:
         return result
     if handling := drain_handling(inventory, budget):
-        return RuleResult(result.subject, None, f"{result.seen} by eviction alone; {handling}")
+        return Finding.skipped(result.subject, f"{result.seen} by eviction alone; {handling}")
     total, owner = sum(map(inventory.wanted, workloads)), owner_of(budget)
     if total == 1:
         remedy = remedies.for_workload(workloads[0], "set spec.replicas: 2 or more")
@@ -169,7 +167,7 @@ def _of_workloads(inventory: Inventory, budget: Object, names: str) -> RuleResul
         )
     if owner and (selected < total or any(workload.derived for workload in workloads)):
         reason = f"{result.seen}, unless the operator of {owner.get('kind')} {owner.get('name')} moves the pod first"
-        return RuleResult(result.subject, None, reason, open=True)
+        return Finding.inconclusive(result.subject, reason)
     if selected < total:
         remedy = (
             f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
@@ -179,7 +177,7 @@ def _of_workloads(inventory: Inventory, budget: Object, names: str) -> RuleResul
     return result
 
 
-def _satisfiable(budget: Object, names: str, expected: int, stay: int) -> RuleResult:
+def _satisfiable(budget: Object, names: str, expected: int, stay: int) -> Finding:
     allowed = expected - stay
     observation = f"{bound(budget)} of {expected} replicas ({names}) allows {max(0, allowed)} to be evicted"
     if allowed < 1:
@@ -190,10 +188,10 @@ def _satisfiable(budget: Object, names: str, expected: int, stay: int) -> RuleRe
         )
     else:
         remedy = "set spec.maxUnavailable: 1, or spec.minAvailable to the number of replicas that the service needs"
-    return RuleResult(
-        subject(budget),
-        ok=allowed >= 1 and (stay >= 1 or expected == 1),
-        seen=observation + ("; no drain can finish" if allowed < 1 else "; it protects nothing" if stay < 1 else ""),
+    return Finding.that(
+        allowed >= 1 and (stay >= 1 or expected == 1),
+        budget,
+        observation + ("; no drain can finish" if allowed < 1 else "; it protects nothing" if stay < 1 else ""),
         rule="a budget allows at least one eviction and keeps at least one pod",
         remedy=remedies.for_object(budget, remedy),
         field=f"spec.{bound(budget).partition(':')[0]}" if ":" in bound(budget) else "spec",
@@ -215,7 +213,7 @@ def _uncountable(inventory: Inventory, budget: Object, matched: list[Workload]) 
     return "" if transient else message
 
 
-def _sync_failed(budget: Object, names: str, reason: str) -> RuleResult:
+def _sync_failed(budget: Object, names: str, reason: str) -> Finding:
     remedy = "set spec.minAvailable to an integer: any other setting needs a controller with a scale subresource"
     if "job" in reason.lower():
         remedy = "exclude the pods of Jobs from spec.selector, or give them other labels"
@@ -228,16 +226,16 @@ def _sync_failed(budget: Object, names: str, reason: str) -> RuleResult:
     )
 
 
-def _counted(budget: Object, names: str) -> RuleResult:
+def _counted(budget: Object, names: str) -> Finding:
     """Evaluates a budget whose pods belong to no workload, using the status that the disruption controller reports."""
     status = budget.get("status") or {}
     expected, stay = (int(status.get(name) or 0) for name in ("expectedPods", "desiredHealthy"))
     if not expected:
-        return RuleResult(subject(budget), None, f"the disruption controller counts no pod of {names}", open=True)
+        return Finding.inconclusive(budget, f"the disruption controller counts no pod of {names}")
     result, owner = _satisfiable(budget, names, expected, stay), owner_of(budget)
-    if not result.ok and owner:
+    if not result.is_passed and owner:
         reason = (
             f"{result.seen}; {owner.get('kind')} {owner.get('name')} created it, and may move its pod before a drain"
         )
-        return replace(result, ok=None, seen=reason)
+        return Finding.skipped(budget, reason)
     return result

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
-from pytest_k8sha.rules.workloads.results import code_of, report, require
+from pytest_k8sha.rules.workloads.results import code_of, require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 
-def ingress_backends(inventory: Inventory) -> Iterator[RuleResult]:
+def ingress_backends(inventory: Inventory) -> Iterator[Finding]:
     """Each Ingress refers to Services and ports that exist. Raises `NotEvaluated` if there is no Ingress."""
     require(inventory.ingresses, "Ingress")
     services = {(s["metadata"].get("namespace"), s["metadata"]["name"]): s for s in inventory.services}
@@ -34,10 +34,10 @@ def ingress_backends(inventory: Inventory) -> Iterator[RuleResult]:
             if problem := _backend_problem(services.get((namespace, backend["name"])), backend):
                 problems.setdefault(problem, field)
                 codes.add(_backend_code(backend, exists=(namespace, backend["name"]) in services))
-        yield RuleResult(
-            subject(ingress),
-            ok=not problems,
-            seen="; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}",
+        yield Finding.that(
+            not problems,
+            ingress,
+            "; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}",
             rule="an Ingress routes to Services and ports that exist",
             remedy="name a Service of the Ingress's namespace in the backend, with one of its spec.ports",
             field=next(iter(problems.values()), ""),
@@ -90,11 +90,11 @@ def _backend_problem(service: Object | None, backend: Object) -> str:
     controls=REDUNDANCY,
 )
 def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
-    report(judge, shared_selectors(inventory))
+    judge.add(shared_selectors(inventory))
 
 
 @remedies.for_any_kind
-def shared_selectors(inventory: Inventory) -> Iterator[RuleResult]:
+def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     """No workload selects the pods of another one in its namespace."""
     overlaps: defaultdict[str, dict[str, None]] = defaultdict(dict)
     for workload in inventory.workloads:
@@ -105,15 +105,17 @@ def shared_selectors(inventory: Inventory) -> Iterator[RuleResult]:
     for workload in inventory.workloads:
         overlapping = list(overlaps[str(workload)])
         if workload.derived and not overlapping:
-            yield RuleResult(str(workload), None, "it declares no selector")
+            yield Finding.skipped(workload, "it declares no selector")
             continue
         selector = text(workload.spec.get("selector"))
-        yield RuleResult(
-            str(workload),
-            ok=not overlapping,
-            seen=f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
-            if overlapping
-            else f"selects {selector}",
+        yield Finding.that(
+            not overlapping,
+            workload,
+            (
+                f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
+                if overlapping
+                else f"selects {selector}"
+            ),
             rule="each workload has pods that no other workload selects",
             remedy=(
                 "give the pods of one of them a label of their own, in spec.selector and spec.template; a selector "
@@ -135,10 +137,10 @@ def shared_selectors(inventory: Inventory) -> Iterator[RuleResult]:
     controls=REDUNDANCY,
 )
 def check_paused_rollouts(inventory: Inventory, judge: Judge) -> None:
-    report(judge, paused_rollouts(inventory))
+    judge.add(paused_rollouts(inventory))
 
 
-def paused_rollouts(inventory: Inventory) -> Iterator[RuleResult]:
+def paused_rollouts(inventory: Inventory) -> Iterator[Finding]:
     """No Deployment, and no workload of a registered kind, is paused between two versions."""
     for workload in inventory.workloads:
         if custom := custom_kinds.of(workload):
@@ -147,12 +149,14 @@ def paused_rollouts(inventory: Inventory) -> Iterator[RuleResult]:
             continue
         updated = int((workload.obj.get("status") or {}).get("updatedReplicas") or 0)
         paused = bool(workload.spec.get("paused"))
-        yield RuleResult(
-            str(workload),
-            ok=not paused or updated >= workload.replicas,
-            seen=f"it is paused: {updated} of {workload.replicas} replicas have the new version"
-            if paused
-            else f"{updated} of {workload.replicas} replicas are up to date",
+        yield Finding.that(
+            not paused or updated >= workload.replicas,
+            workload,
+            (
+                f"it is paused: {updated} of {workload.replicas} replicas have the new version"
+                if paused
+                else f"{updated} of {workload.replicas} replicas are up to date"
+            ),
             rule="a rollout that has started runs to completion",
             remedy=(
                 "review the changes to its template since the pause, which roll out at once; then run `"

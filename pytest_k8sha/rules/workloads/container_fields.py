@@ -5,9 +5,9 @@ from __future__ import annotations
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.workloads.injectors import by_placeholder_image
-from pytest_k8sha.rules.workloads.model import RuleResult
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
@@ -35,9 +35,9 @@ def injected_containers(inventory: Inventory, workload: Workload) -> list[Object
     return [c for c in inventory.running_containers(workload) if c.get("name") not in declared]
 
 
-def skip_placeholder(workload: Workload, container: Object) -> RuleResult:
+def skip_placeholder(workload: Workload, container: Object) -> Finding:
     reason = f"a webhook completes this container (image: {container.get('image')}), and no pod shows the result"
-    return RuleResult(f"{workload} container {container.get('name')}", None, reason)
+    return Finding.skipped(f"{workload} container {container.get('name')}", reason)
 
 
 def injector_remedy(container: Object, change: str) -> str:

@@ -6,6 +6,7 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
@@ -22,8 +23,8 @@ from pytest_k8sha.rules.workloads.container_fields import (
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, RuleResult
-from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER
+from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -39,7 +40,7 @@ TIME_TO_START = 30
 """Seconds that a container needs to start before its liveness probe may restart it. The probe's defaults allow this."""
 
 
-def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder: Object) -> RuleResult:
+def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder: Object) -> Finding:
     """The gateway of a mesh has no liveness probe by design: its agent exits when the proxy does."""
     container = next(
         (c for c in injected_containers(inventory, workload) if c["name"] == placeholder["name"]), placeholder
@@ -47,10 +48,10 @@ def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder:
     if is_placeholder(container):
         return skip_placeholder(workload, container)
     ready = bool(container.get("readinessProbe"))
-    return RuleResult(
+    return Finding.that(
+        ready,
         f"{workload} container {container.get('name')}",
-        ok=ready,
-        seen="its pods get a readinessProbe by injection" if ready else "no readinessProbe",
+        "its pods get a readinessProbe by injection" if ready else "no readinessProbe",
         remedy=injector_remedy(container, "enable the readinessProbe"),
         code="missing-probe:readinessProbe",
     )
@@ -72,19 +73,19 @@ def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder:
     controls=REDUNDANCY,
 )
 def check_probes(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, probes(inventory), _fix))
+    judge.add(with_fixes(inventory, probes(inventory), _fix))
 
 
 @remedies.for_any_kind
-def probes(inventory: Inventory) -> Iterator[RuleResult]:
+def probes(inventory: Inventory) -> Iterator[Finding]:
     """The container that serves requests has a readiness and a liveness probe of its own, and a startup probe where the
     liveness probe would kill a slow start."""
     for workload in inventory.workloads:
         if not inventory.gets_requests(workload):
-            yield RuleResult(str(workload), None, "no Service selects it and it declares no port, except for metrics")
+            yield Finding.skipped(workload, "no Service selects it and it declares no port, except for metrics")
             continue
         if inventory.is_single_worker(workload):
-            yield RuleResult(str(workload), None, SINGLE_WORKER)
+            yield Finding.skipped(workload, SINGLE_WORKER)
             continue
         serving = inventory.serving(workload)
         helpers = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
@@ -98,12 +99,14 @@ def probes(inventory: Inventory) -> Iterator[RuleResult]:
                 absent = [name for name in absent if name != "startupProbe"]
             elsewhere = [c.get("name", "") for c in helpers if any(c.get(name) for name in absent)]
             hint = f"; a probe of the sidecar {', '.join(elsewhere)} does not cover it" if elsewhere else ""
-            yield RuleResult(
+            yield Finding.that(
+                not absent,
                 f"{workload} container {container.get('name')}",
-                ok=not absent,
-                seen=f"no {', no '.join(absent)}{hint}" if absent else "it is probed, and has time to start",
-                rule="the container that serves has a readiness and a liveness probe, and a startup probe where the "
-                f"liveness probe kills it within {TIME_TO_START} s",
+                f"no {', no '.join(absent)}{hint}" if absent else "it is probed, and has time to start",
+                rule=(
+                    "the container that serves has a readiness and a liveness probe, and a startup probe where the "
+                    f"liveness probe kills it within {TIME_TO_START} s"
+                ),
                 remedy="add " + ", ".join(field_path(workload, container, name) for name in absent) if absent else "",
                 field=field_path(workload, container, *absent[:1]),
                 code=code_of("missing-probe", absent),
@@ -121,11 +124,11 @@ def probes(inventory: Inventory) -> Iterator[RuleResult]:
     controls=REDUNDANCY,
 )
 def check_distinct_probes(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, distinct_probes(inventory), _fix))
+    judge.add(with_fixes(inventory, distinct_probes(inventory), _fix))
 
 
 @remedies.for_any_kind
-def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
+def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
     """The liveness probe does not restart a container that the readiness probe would only take out of service.
 
     The two probes may be identical if the liveness probe fails later, as the Kubernetes documentation recommends, or if
@@ -134,21 +137,21 @@ def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
     """
     for workload in inventory.workloads:
         if not inventory.gets_requests(workload):
-            yield RuleResult(str(workload), None, "it gets no requests")
+            yield Finding.skipped(workload, "it gets no requests")
             continue
         for container in [*workload.containers, *workload.sidecars]:
             ready, live = container.get("readinessProbe"), container.get("livenessProbe")
             name = f"{workload} container {container.get('name')}"
             if not ready or not live:
-                yield RuleResult(name, None, "it does not have both probes (see AVL-PRB-001)")
+                yield Finding.skipped(name, "it does not have both probes (see AVL-PRB-001)")
                 continue
             ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
             identical = handlers_of(ready, ports) == handlers_of(live, ports)
             seconds = {"readiness": _failure_seconds(ready), "liveness": _failure_seconds(live)}
-            yield RuleResult(
+            yield Finding.that(
+                not identical or live.get("tcpSocket") is not None or seconds["liveness"] > seconds["readiness"],
                 name,
-                ok=not identical or live.get("tcpSocket") is not None or seconds["liveness"] > seconds["readiness"],
-                seen=(
+                (
                     f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
                     f"liveness fails after {seconds['liveness']} s, "
                     f"readiness after {seconds['readiness']} s"
@@ -156,9 +159,11 @@ def distinct_probes(inventory: Inventory) -> Iterator[RuleResult]:
                     else f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
                 ),
                 rule="a pod that is not ready for a while is taken out of service, not killed",
-                remedy=f"let {field_path(workload, container, 'livenessProbe')} "
-                "check only the process itself, "
-                "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's",
+                remedy=(
+                    f"let {field_path(workload, container, 'livenessProbe')} "
+                    "check only the process itself, "
+                    "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's"
+                ),
                 field=field_path(workload, container, "livenessProbe"),
                 code=_IDENTICAL,
             )
@@ -170,7 +175,7 @@ def _failure_seconds(probe: Mapping[str, Any]) -> int:
     return int(probe.get("failureThreshold") or 3) * int(probe.get("periodSeconds") or 10)
 
 
-def _fix(planner: Planner, result: RuleResult) -> Fix | None:
+def _fix(planner: Planner, result: Finding) -> Fix | None:
     """Only delays restarts. What a missing readiness or liveness probe should check is a decision."""
     workload = planner.workload(result) if result.code in {"missing-probe:startupProbe", _IDENTICAL} else None
     container = rollouts.container_of(workload, result) if workload else None

@@ -9,6 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import check
@@ -21,9 +22,7 @@ from pytest_k8sha.rules.workloads.container_fields import (
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import RuleResult
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -89,11 +88,11 @@ def _delay_pattern() -> re.Pattern[str]:
     controls=REDUNDANCY,
 )
 def check_shutdown(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, shutdown(inventory), _fix))
+    judge.add(with_fixes(inventory, shutdown(inventory), _fix))
 
 
 @remedies.for_any_kind
-def shutdown(inventory: Inventory) -> Iterator[RuleResult]:
+def shutdown(inventory: Inventory) -> Iterator[Finding]:
     """A container that serves requests waits in preStop until load balancers have removed it, and then has time to
     finish.
 
@@ -101,7 +100,7 @@ def shutdown(inventory: Inventory) -> Iterator[RuleResult]:
     """
     for workload in inventory.workloads:
         if not inventory.fronts_of(workload):
-            yield RuleResult(str(workload), None, "no Service selects it, or only one for its metrics")
+            yield Finding.skipped(workload, "no Service selects it, or only one for its metrics")
             continue
         grace = workload.pod.get("terminationGracePeriodSeconds")
         grace = DEFAULT_GRACE if grace is None else int(grace)
@@ -110,52 +109,57 @@ def shutdown(inventory: Inventory) -> Iterator[RuleResult]:
         for container in serving:
             result = _check_container(workload, container, grace)
             hook = (container.get("lifecycle") or {}).get("preStop")
-            if not result.ok and not hook and is_placeholder(container):
-                result = RuleResult(result.subject, None, injectors.by_placeholder_image()[container["image"]].shutdown)
-            elif not result.ok and not hook and workload.derived and not custom_kinds.of(workload):
-                result = RuleResult(result.subject, None, "its operator decides how the pods shut down")
+            if not result.is_passed and not hook and is_placeholder(container):
+                result = Finding.skipped(result.subject, injectors.by_placeholder_image()[container["image"]].shutdown)
+            elif not result.is_passed and not hook and workload.derived and not custom_kinds.of(workload):
+                result = Finding.skipped(result.subject, "its operator decides how the pods shut down")
             yield result
     yield from unmanaged_pods.unjudged(inventory)
 
 
-def _check_container(workload: Workload, container: Object, grace: int) -> RuleResult:
+def _check_container(workload: Workload, container: Object, grace: int) -> Finding:
     name = f"{workload} container {container.get('name')}"
     rule = "a container that serves waits in preStop until requests stop arriving, and then has time to finish"
     hook = (container.get("lifecycle") or {}).get("preStop") or {}
     command = " ".join((hook.get("exec") or {}).get("command") or [])
     for prefix, program in drain_commands().items():
         if command.startswith(prefix):
-            return RuleResult(
-                name, ok=True, seen=f"preStop is {describe_handler(hook)}, which stops {program} gracefully"
-            )
+            return Finding.passed(name, f"preStop is {describe_handler(hook)}, which stops {program} gracefully")
     if not hook and re.search(r"(^|/)coredns[:@]", str(container.get("image"))):
-        return RuleResult(name, None, "CoreDNS delays shutdown with `lameduck` in its Corefile, which is not checked")
+        return Finding.skipped(name, "CoreDNS delays shutdown with `lameduck` in its Corefile, which is not checked")
     seconds = pre_stop_seconds(hook) if hook else _shutdown_delay(container)
     if seconds is None:
         reason = f"preStop is {describe_handler(hook)}, whose duration is unknown: add a sleep to it"
-        return RuleResult(name, None, reason, open=True)
+        return Finding.inconclusive(name, reason)
     if not seconds:
-        return RuleResult(
+        return Finding.failed(
             name,
-            ok=False,
-            seen=f"{'preStop lasts 0 s' if hook else 'no preStop'}: it stops while load balancers still send requests "
-            "to it",
+            (
+                f"{'preStop lasts 0 s' if hook else 'no preStop'}: it stops while load balancers still send requests "
+                "to it"
+            ),
             rule=rule,
-            remedy=f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
-            "and spec.template.spec.terminationGracePeriodSeconds well above it "
-            "(before Kubernetes 1.30, an exec hook with sleep)",
+            remedy=(
+                f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
+                "and spec.template.spec.terminationGracePeriodSeconds well above it "
+                "(before Kubernetes 1.30, an exec hook with sleep)"
+            ),
             field=field_path(workload, container, "lifecycle", "preStop"),
             code="missing-prestop",
         )
-    return RuleResult(
+    return Finding.that(
+        grace > seconds,
         name,
-        ok=grace > seconds,
-        seen=f"{'preStop' if hook else 'its shutdown delay'} lasts {seconds:g} s, "
-        f"terminationGracePeriodSeconds is {grace}"
-        + ("" if grace > seconds else ": it is killed before it can finish"),
+        (
+            f"{'preStop' if hook else 'its shutdown delay'} lasts {seconds:g} s, "
+            f"terminationGracePeriodSeconds is {grace}"
+            + ("" if grace > seconds else ": it is killed before it can finish")
+        ),
         rule=rule,
-        remedy=f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
-        "request takes",
+        remedy=(
+            f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
+            "request takes"
+        ),
         field="spec.template.spec.terminationGracePeriodSeconds",
         code="grace-period-too-short",
     )
@@ -180,7 +184,7 @@ def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
     return sum(sleeps) if sleeps else None
 
 
-def _fix(planner: Planner, result: RuleResult) -> Fix | None:
+def _fix(planner: Planner, result: Finding) -> Fix | None:
     """The program keeps the time to finish its requests that it has now, or gets the default if it has none."""
     workload = planner.workload(result)
     container = rollouts.container_of(workload, result) if workload else None

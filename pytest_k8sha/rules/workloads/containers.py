@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.container_fields import (
@@ -17,8 +18,7 @@ from pytest_k8sha.rules.workloads.container_fields import (
 from pytest_k8sha.rules.workloads.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.container_shutdown import pre_stop_seconds, shutdown
 from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
-from pytest_k8sha.rules.workloads.model import RuleResult
-from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
@@ -46,11 +46,11 @@ __all__ = ["distinct_probes", "image_tag", "images", "pre_stop_seconds", "probes
     controls=CAPACITY,
 )
 def check_resources(inventory: Inventory, judge: Judge) -> None:
-    report(judge, resources(inventory))
+    judge.add(resources(inventory))
 
 
 @remedies.for_any_kind
-def resources(inventory: Inventory) -> Iterator[RuleResult]:
+def resources(inventory: Inventory) -> Iterator[Finding]:
     """Each container has CPU and memory requests and a memory limit, set on itself, on its pod or by a LimitRange.
 
     A CPU limit is not required: it throttles the container and adds no protection if all requests are accurate.
@@ -78,13 +78,15 @@ def resources(inventory: Inventory) -> Iterator[RuleResult]:
             remedy = "set " + ", ".join(field_path(workload, container, "resources", part) for part in absent)
             if container in injected:
                 remedy = injector_remedy(container, f"set {', '.join(absent)}")
-            yield RuleResult(
+            yield Finding.that(
+                not absent,
                 f"{workload} container {container.get('name')}",
-                ok=not absent,
-                seen=f"no {', no '.join(absent)}" if absent else "requests for CPU and memory, a limit for memory",
+                f"no {', no '.join(absent)}" if absent else "requests for CPU and memory, a limit for memory",
                 rule="each container requests CPU and memory and has a memory limit",
-                remedy=f"{remedy} from its measured usage; a memory limit must be well above the peak, "
-                "or the container is OOM-killed",
+                remedy=(
+                    f"{remedy} from its measured usage; a memory limit must be well above the peak, "
+                    "or the container is OOM-killed"
+                ),
                 field=field_path(workload, container, "resources"),
                 code=code_of("missing-resources", absent),
             )
@@ -110,11 +112,11 @@ def _amount(resources: Mapping[str, Any], part: str, name: str) -> Any:
     controls=REDUNDANCY,
 )
 def check_image_tags(inventory: Inventory, judge: Judge) -> None:
-    report(judge, images(inventory))
+    judge.add(images(inventory))
 
 
 @remedies.for_any_kind
-def images(inventory: Inventory) -> Iterator[RuleResult]:
+def images(inventory: Inventory) -> Iterator[Finding]:
     """Each image is pinned by a tag other than ``latest``, or by a digest."""
     for workload in inventory.workloads:
         injected = injected_containers(inventory, workload)
@@ -128,14 +130,16 @@ def images(inventory: Inventory) -> Iterator[RuleResult]:
             observation = (
                 image if tag not in {"", "latest"} else f"{image} ({'no tag means latest' if not tag else 'latest'})"
             )
-            yield RuleResult(
+            yield Finding.that(
+                tag not in {"", "latest"},
                 f"{workload} container {container.get('name')}",
-                ok=tag not in {"", "latest"},
-                seen=observation,
+                observation,
                 rule="a pod that is replaced runs the same image as the one before: a fixed tag or a digest",
-                remedy=injector_remedy(container, "name a version of the image")
-                if container in injected
-                else f"name a version in {field_path(workload, container, 'image')}, ideally its digest (@sha256:…)",
+                remedy=(
+                    injector_remedy(container, "name a version of the image")
+                    if container in injected
+                    else f"name a version in {field_path(workload, container, 'image')}, ideally its digest (@sha256:…)"
+                ),
                 field=field_path(workload, container, "image"),
                 code="unpinned-image",
             )

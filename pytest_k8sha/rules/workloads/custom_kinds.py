@@ -11,8 +11,8 @@ from pytest_k8sha.core.registry import ExtensionPoint
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.objects import Object
-    from pytest_k8sha.rules.workloads.results import RuleResult
     from pytest_k8sha.rules.workloads.workload import Workload
 
 _CONTROLLER_LABELS = (
@@ -36,7 +36,7 @@ class WorkloadKind:
     """Returns the given workloads with those for the objects of this kind, which may replace some of them."""
     update_parameters: Callable[[Workload], tuple[str, Object]]
     """Returns the path of the fields maxUnavailable and maxSurge, and their effective values."""
-    check_paused: Callable[[Workload], RuleResult]
+    check_paused: Callable[[Workload], Finding]
     """Evaluates whether a workload is paused between two versions."""
     idle_services: Callable[[Workload], Collection[str]]
     """Returns the names of the Services that select ``revision_label``, and may have no pods between releases."""

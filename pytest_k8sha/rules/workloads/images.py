@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.model import RuleResult
-from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.unmanaged_pods import groups
 
 if TYPE_CHECKING:
@@ -34,29 +34,33 @@ REASONS = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "Er
     controls=REDUNDANCY,
 )
 def check_image_pulls(inventory: Inventory, judge: Judge) -> None:
-    report(judge, waiting(inventory))
+    judge.add(waiting(inventory))
 
 
-def waiting(inventory: Inventory) -> Iterator[RuleResult]:
+def waiting(inventory: Inventory) -> Iterator[Finding]:
     """The pods of each workload, of any kind, can pull their images. Skips workloads without a scheduled pod."""
     managed = [(str(workload), inventory.pods_of(workload)) for workload in inventory.workloads]
     for name, all_pods in [*managed, *groups(inventory).items()]:
         pods = [pod for pod in all_pods if pod["spec"].get("nodeName")]
         if not pods:
-            yield RuleResult(name, ok=None, seen="it has no pod on a node, so no image is pulled")
+            yield Finding.skipped(name, "it has no pod on a node, so no image is pulled")
             continue
         stuck = [(pod["metadata"]["name"], *image) for pod in pods for image in _missing(pod)]
         names = {pod_name for pod_name, *_ in stuck}
         reasons = "; ".join(sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck}))
-        yield RuleResult(
+        yield Finding.that(
+            not stuck,
             name,
-            ok=not stuck,
-            seen=f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
-            if stuck
-            else f"{len(pods)} pods have their images",
+            (
+                f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
+                if stuck
+                else f"{len(pods)} pods have their images"
+            ),
             rule="every pod has its images",
-            remedy="correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
-            "registry; until then a pod that is lost is not replaced",
+            remedy=(
+                "correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
+                "registry; until then a pod that is lost is not replaced"
+            ),
             code=code_of("image-pull-failed", (image for _, image, *_ in stuck)),
         )
 

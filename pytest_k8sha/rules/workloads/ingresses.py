@@ -8,13 +8,13 @@ from __future__ import annotations
 from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import inventory, route_apis
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
 from pytest_k8sha.rules.workloads.objects import annotations_of
-from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -66,7 +66,7 @@ class IngressController:
     """Returns a copy of the `Controllers` with its settings added. Called even if it is not installed."""
     infer_settings: Callable[[Sequence[Object], Controllers], Controllers] | None = None
     """Like ``read_settings``, for the linter, which has only the manifests of the Ingresses."""
-    check_retries: Callable[[Object, Controllers], RuleResult | None] | None = None
+    check_retries: Callable[[Object, Controllers], Finding | None] | None = None
     """Evaluates the retry settings of an Ingress. Returns None for an Ingress of another controller."""
 
 
@@ -127,11 +127,11 @@ def _controller(kind: Object) -> str:
     controls=REDUNDANCY,
 )
 def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    report(judge, route_apis.skipped(cluster, namespaces, "retries are checked for Ingresses only, not for routes"))
-    report(judge, retries(inventory.read(cluster, namespaces).ingresses, read(cluster)))
+    judge.add(route_apis.skipped(cluster, namespaces, "retries are checked for Ingresses only, not for routes"))
+    judge.add(retries(inventory.read(cluster, namespaces).ingresses, read(cluster)))
 
 
-def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[RuleResult]:
+def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[Finding]:
     """Each Ingress with a known controller has a failed request retried at another pod, and a write sent only once.
 
     Raises `NotEvaluated` where there is no Ingress.
@@ -144,6 +144,4 @@ def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[R
             yield result
         else:
             name = controller_of(ingress, controllers.kinds)
-            yield RuleResult(
-                subject(ingress), None, f"the retry settings of its controller ({name or 'no class'}) are not known"
-            )
+            yield Finding.skipped(ingress, f"the retry settings of its controller ({name or 'no class'}) are not known")

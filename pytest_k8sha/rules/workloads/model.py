@@ -21,7 +21,7 @@ from pytest_k8sha.rules.workloads.objects import (
     subject,
     value_at,
 )
-from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of
 
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ALONE", "CONTROL_PLANE", "HOST", "OBSERVED", "SINGLE_WORKER", "ZONE",
-    "Indexes", "Inventory", "Object", "RuleResult", "Workload",
-    "age", "budget_selects", "controller", "is_ready", "is_serving", "is_terminated", "report", "require", "subject",
+    "Indexes", "Inventory", "Object", "Workload",
+    "age", "budget_selects", "controller", "is_ready", "is_serving", "is_terminated", "require", "subject",
 ]  # fmt: skip
 
 T = TypeVar("T")

@@ -15,7 +15,8 @@ from pytest_k8sha.rules.workloads.remedies import for_any_kind
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
 
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult, Workload
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 
 @dataclass(frozen=True)
@@ -56,10 +57,10 @@ class NodeAutoscaler(ABC):
         """Like `NodeAutoscalers.growth`, for this autoscaler alone."""
 
     @abstractmethod
-    def workload_blockers(self, workload: Workload) -> Iterable[RuleResult]:
+    def workload_blockers(self, workload: Workload) -> Iterable[Finding]:
         """Reports the settings of a workload that keep this autoscaler from removing its nodes."""
 
-    def group_blockers(self) -> Iterable[RuleResult]:
+    def group_blockers(self) -> Iterable[Finding]:
         """Reports the settings of its node groups that keep it from removing nodes."""
         return ()
 
@@ -129,7 +130,7 @@ class NodeAutoscalers:
 
 
 @for_any_kind
-def disruption_blockers(inventory: Inventory) -> Iterator[RuleResult]:
+def disruption_blockers(inventory: Inventory) -> Iterator[Finding]:
     """Settings that stop an autoscaler's drain although the eviction API would allow it. Reports nothing for a workload
     without them."""
     autoscalers = NodeAutoscalers(inventory).by_name.values()

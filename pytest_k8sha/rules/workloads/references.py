@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import remedies, scale_to_zero, shared_claims, unmanaged_pods
 from pytest_k8sha.rules.workloads.autoscalers import WARM_UP, autoscalers
@@ -12,8 +13,8 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, RuleResult
-from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.selector_targets import selectors
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services
     controls=REDUNDANCY,
 )
 def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, replicas(inventory, 2), replica_fixes.fix))
+    judge.add(with_fixes(inventory, replicas(inventory, 2), replica_fixes.fix))
 
 
 @check(
@@ -48,26 +49,28 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     controls=REDUNDANCY,
 )
 def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
+    judge.add(with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
 
 
-def replicas(inventory: Inventory, least: int) -> Iterator[RuleResult]:
+def replicas(inventory: Inventory, least: int) -> Iterator[Finding]:
     """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too."""
     for workload in inventory.scalable:
         exemption, scaler = inventory.redundancy_exemption(workload), inventory.indexes.autoscaler_of(workload)
         if exemption and (exemption != SINGLE_WORKER or least > 2):
-            yield RuleResult(str(workload), None, exemption)
+            yield Finding.skipped(workload, exemption)
             continue
         if reason := scale_to_zero.unread_minimum(inventory.indexes, scaler):
-            yield RuleResult(str(workload), None, reason, open=True)
+            yield Finding.inconclusive(workload, reason)
             continue
         minimum = inventory.wanted(workload)
         note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
-        yield RuleResult(
-            str(workload),
-            ok=minimum >= least,
-            seen=f"{minimum} replica{'s' if minimum != 1 else ''}{note}"
-            + (f" ({workload.counted})" if workload.counted else ""),
+        yield Finding.that(
+            minimum >= least,
+            workload,
+            (
+                f"{minimum} replica{'s' if minimum != 1 else ''}{note}"
+                + (f" ({workload.counted})" if workload.counted else "")
+            ),
             rule=f"a service has {least} replicas or more",
             remedy=_more_replicas(inventory, workload, scaler, least),
             field="spec.replicas",
@@ -106,11 +109,11 @@ def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | No
 )
 def check_headless_services(inventory: Inventory, judge: Judge) -> None:
     require([workload for workload in inventory.workloads if workload.kind == "StatefulSet"], "StatefulSet")
-    report(judge, with_fixes(inventory, stateful_services(inventory), service_fixes.fix_headless))
+    judge.add(with_fixes(inventory, stateful_services(inventory), service_fixes.fix_headless))
 
 
 @remedies.for_any_kind
-def stateful_services(inventory: Inventory) -> Iterator[RuleResult]:
+def stateful_services(inventory: Inventory) -> Iterator[Finding]:
     """The ``serviceName`` of each StatefulSet is a headless Service that selects its pods, so that their
     names resolve."""
     services = {(s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services}
@@ -138,12 +141,12 @@ def stateful_services(inventory: Inventory) -> Iterator[RuleResult]:
         else:
             observation = f"headless Service {name}"
         if code == "missing-service-name" and inventory.is_single_worker(workload):
-            yield RuleResult(str(workload), None, SINGLE_WORKER)
+            yield Finding.skipped(workload, SINGLE_WORKER)
             continue
-        yield RuleResult(
-            str(workload),
-            ok=not code,
-            seen=observation,
+        yield Finding.that(
+            not code,
+            workload,
+            observation,
             rule="the serviceName of a StatefulSet is a headless Service that selects its pods",
             remedy=remedy,
             field="spec.serviceName",

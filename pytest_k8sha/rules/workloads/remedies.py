@@ -7,13 +7,15 @@ from dataclasses import replace
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec
 
+from pytest_k8sha.core.finding import Location
 from pytest_k8sha.rules.workloads import operators, scale_to_zero
 from pytest_k8sha.rules.workloads.objects import owner_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult, Workload
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 P = ParamSpec("P")
 
@@ -63,25 +65,25 @@ def for_autoscaler(scaler: Object, remedy: str) -> str:
     return remedy if "spec.template" in remedy or "webhook" in remedy else f"in {source}, {remedy}"
 
 
-def workload_of(inventory: Inventory, result: RuleResult) -> Workload | None:
+def workload_of(inventory: Inventory, result: Finding) -> Workload | None:
     """The workload with which the subject of a result begins."""
     name = _NAME.match(result.subject)
     return inventory.indexes.by_name.get(name[0]) if name else None
 
 
 def for_any_kind(
-    rule: Callable[Concatenate[Inventory, P], Iterable[RuleResult]],
-) -> Callable[Concatenate[Inventory, P], Iterator[RuleResult]]:
+    rule: Callable[Concatenate[Inventory, P], Iterable[Finding]],
+) -> Callable[Concatenate[Inventory, P], Iterator[Finding]]:
     """Decorates a rule whose subjects begin with a workload: applies `for_workload` to each remedy."""
 
     @wraps(rule)
-    def adapted(inventory: Inventory, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[RuleResult]:
+    def adapted(inventory: Inventory, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[Finding]:
         for result in rule(inventory, *args, **kwargs):
-            workload = workload_of(inventory, result) if result.ok is False else None
+            workload = workload_of(inventory, result) if result.is_failed else None
             if workload is not None and (workload.operator or workload.template_source):
-                elsewhere = workload.template_source and result.field.startswith("spec.template")
-                field = "spec.workloadRef" if elsewhere else result.field
-                result = replace(result, remedy=for_workload(workload, result.remedy), field=field)
+                elsewhere = workload.template_source and result.location.field.startswith("spec.template")
+                field = "spec.workloadRef" if elsewhere else result.location.field
+                result = replace(result, remedy=for_workload(workload, result.remedy), location=Location(field))
             yield result
 
     return adapted

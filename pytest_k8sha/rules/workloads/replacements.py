@@ -9,15 +9,15 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, RuleResult
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
-from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
@@ -55,11 +55,11 @@ LISTED = 5
     controls=REDUNDANCY,
 )
 def check_replaceable(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, replaceable(inventory), spreading.fix))
+    judge.add(with_fixes(inventory, replaceable(inventory), spreading.fix))
 
 
 @for_any_kind
-def replaceable(inventory: Inventory) -> Iterator[RuleResult]:
+def replaceable(inventory: Inventory) -> Iterator[Finding]:
     """A required spread leaves room for the replacement of a lost replica, on existing nodes or on nodes that an
     autoscaler would add.
 
@@ -71,7 +71,7 @@ def replaceable(inventory: Inventory) -> Iterator[RuleResult]:
     topology = Topology(inventory)
     for workload in inventory.scalable:
         if inventory.wanted(workload) < 2:
-            yield RuleResult(str(workload), None, ONE_REPLICA)
+            yield Finding.skipped(workload, ONE_REPLICA)
         else:
             yield from _Replacement(topology, workload).results()
     yield from left_out(inventory)
@@ -87,19 +87,22 @@ class _Replacement:
         self._notes: dict[str, None] = {}
         """The assumptions of a passing result, in order and without duplicates."""
 
-    def results(self) -> list[RuleResult]:
+    def results(self) -> list[Finding]:
         workload, volumes = self._workload, self._topology.volumes(self._workload)
         results = [*filter(None, map(self._term, self._terms)), *self._volumes(volumes or [])]
         if volumes is None:
             reason = "listing PersistentVolumeClaims or PersistentVolumes is forbidden, so its volumes were not checked"
-            results.append(RuleResult(str(workload), None, reason, open=True))
-        if any(result.ok is False or result.open or result.subject == f"{workload} over nodes" for result in results):
+            results.append(Finding.inconclusive(workload, reason))
+        if any(
+            result.is_failed or result.is_inconclusive or result.subject == f"{workload} over nodes"
+            for result in results
+        ):
             return results
         where = "on another node that can mount its volume" if volumes else "elsewhere"
         observation = "; ".join([f"a lost replica can be placed {where}", *self._notes])
-        return [RuleResult(str(workload), ok=True, seen=observation), *results]
+        return [Finding.passed(workload, observation), *results]
 
-    def _term(self, term: Term) -> RuleResult | None:
+    def _term(self, term: Term) -> Finding | None:
         misspelt = term.key not in PLACES and MISSPELT_KEY.fullmatch(term.key)
         if not self._inventory.domains_by_node(term.key) and (misspelt or self._topology.nodes):
             return self._unknown_key(term) if term.is_constraint else None  # such anti-affinity has no effect
@@ -110,7 +113,7 @@ class _Replacement:
             return self._skewed_volumes(term, ties.values()) if term.is_constraint else None
         return self._constraint(term) if term.is_constraint else self._anti_affinity(term)
 
-    def _unknown_key(self, term: Term) -> RuleResult | None:
+    def _unknown_key(self, term: Term) -> Finding | None:
         match = MISSPELT_KEY.fullmatch(term.key) if term.key not in PLACES else None
         remedy = f"label the nodes with {term.key}, or set {term.field}.topologyKey to a label that they have"
         if match:
@@ -119,7 +122,7 @@ class _Replacement:
         failure = self._failure(term.key, "unknown-topology-key", observation, remedy, f"{term.field}.topologyKey")
         return failure if match else self._unless_added(failure, term.key, 1)
 
-    def _constraint(self, term: Term) -> RuleResult | None:
+    def _constraint(self, term: Term) -> Finding | None:
         key, skew, least, replicas = term.key, term.max_skew, term.min_domains, self._replicas
         domain, honors = PLACES.get(key, key), term.obj.get("nodeTaintsPolicy") == "Honor"
         excluded = term.obj.get("nodeAffinityPolicy") == "Ignore" and (
@@ -160,7 +163,7 @@ class _Replacement:
         failure = self._failure(key, "min-domains", observation, remedy, f"{term.field}.minDomains")
         return self._unless_added(failure, key, min(needed, least - left))
 
-    def _anti_affinity(self, term: Term) -> RuleResult | None:
+    def _anti_affinity(self, term: Term) -> Finding | None:
         key, replicas = term.key, self._replicas
         count, domain = len(self._inventory.room(self._workload, key)), PLACES.get(key, key)
         if not self._topology.nodes or count > replicas:
@@ -181,7 +184,7 @@ class _Replacement:
         selectors = " and ".join(f"{name} {text}" for name, text in node_affinity.describe(self._spec).items())
         return f"add {PLACES.get(key, key)}s" + (f" that match {selectors}" if selectors else "")
 
-    def _skewed_volumes(self, term: Term, ties: Collection[Tie]) -> RuleResult | None:
+    def _skewed_volumes(self, term: Term, ties: Collection[Tie]) -> Finding | None:
         """A pod returns to the domain of its volume only if the constraint allows one more pod there."""
         by_domain, counts = {tie.domain: tie for tie in ties}, Counter(tie.domain for tie in ties)
         domains = self._topology.domains([self._spec], term.key, taints=term.obj.get("nodeTaintsPolicy") == "Honor")
@@ -199,7 +202,7 @@ class _Replacement:
             f"{term.field}.maxSkew",
         )
 
-    def _volumes(self, volumes: list[Volume]) -> Iterator[RuleResult]:
+    def _volumes(self, volumes: list[Volume]) -> Iterator[Finding]:
         if not volumes:
             return
         topology, workload = self._topology, self._workload
@@ -228,10 +231,10 @@ class _Replacement:
                 yield self._failure(key, "volumes-in-one-domain", observation, cause.remedy, cause.field)
             elif ties:
                 reason = f"{_listed(ties)}; such a replica is not replaced while its {domain} is down"
-                yield RuleResult(f"{workload} over {domain}s", None, reason)
+                yield Finding.skipped(f"{workload} over {domain}s", reason)
             elif key == HOST and (alone := [volume for volume in volumes if not self._has_spare_node(volume)]):
                 reason = f"no other node that accepts {alone[0].pod} can mount PersistentVolume {alone[0].name}"
-                yield RuleResult(f"{workload} over nodes", None, f"{reason}; it is not replaced while its node is down")
+                yield Finding.skipped(f"{workload} over nodes", f"{reason}; it is not replaced while its node is down")
 
     def _nodes_for(self, volume: Volume) -> frozenset[str]:
         mounting = self._topology.matching(volume.affinity, taints=False)
@@ -252,9 +255,7 @@ class _Replacement:
                 return {**self._spec, "nodeSelector": {**(self._spec.get("nodeSelector") or {}), key: tie.domain}}
         return self._spec
 
-    def _unless_added(
-        self, failure: RuleResult, key: str, needed: int, volume: Volume | None = None
-    ) -> RuleResult | None:
+    def _unless_added(self, failure: Finding, key: str, needed: int, volume: Volume | None = None) -> Finding | None:
         """None if an autoscaler would add the ``needed`` domains, and an inconclusive result if that is unknown."""
         existing = self._inventory.room(self._workload, key)
         growth = self._topology.autoscalers.growth(self._spec_with(volume), key, existing, needed)
@@ -265,15 +266,14 @@ class _Replacement:
             return failure
         observation = f"{failure.seen}; {growth.reason}"
         if growth.possibly:
-            return RuleResult(failure.subject, None, observation, open=True, name=failure.name)
+            return Finding.inconclusive(failure.subject, observation, name=failure.name)
         return replace(failure, seen=observation, cause=failure.seen)
 
-    def _failure(self, key: str, code: str, observation: str, remedy: str, field: str) -> RuleResult:
+    def _failure(self, key: str, code: str, observation: str, remedy: str, field: str) -> Finding:
         domain = PLACES.get(key, key)
-        return RuleResult(
+        return Finding.failed(
             f"{self._workload} over {domain}s",
-            ok=False,
-            seen=observation,
+            observation,
             rule=RULE,
             remedy=remedy,
             field=field,

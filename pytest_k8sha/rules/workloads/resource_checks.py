@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.objects import display_name
-from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -132,9 +133,7 @@ class ResourceRule:
     problems: Callable[[Object], Iterable[str] | None]
     rule: str = ""
 
-    def evaluate(
-        self, obj: Object, build_fix: Callable[[Object, Problem], Fix | None] | None = None
-    ) -> list[RuleResult]:
+    def evaluate(self, obj: Object, build_fix: Callable[[Object, Problem], Fix | None] | None = None) -> list[Finding]:
         """Returns one failed result for each problem of the object, or one passed result.
 
         If the function raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
@@ -146,10 +145,9 @@ class ResourceRule:
             for message in self.problems(obj) or ():
                 problem = message if isinstance(message, Problem) else Problem(message)
                 results.append(
-                    RuleResult(
+                    Finding.failed(
                         name,
-                        ok=False,
-                        seen=str(problem),
+                        str(problem),
                         rule=self.rule,
                         remedy=problem.remedy,
                         field=problem.field,
@@ -158,13 +156,13 @@ class ResourceRule:
                     )
                 )
         except NotEvaluated as reason:
-            results.append(RuleResult(name, ok=None, seen=str(reason)))
+            results.append(Finding.skipped(name, str(reason)))
         except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
             # These two name a field or a type. Any other error may quote a value.
             detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
             observation = f"the check raised {type(error).__name__}: {detail}"
-            results.append(RuleResult(name, ok=None, seen=observation, open=True))
-        return results or [RuleResult(name, ok=True, seen="no problems found", rule=self.rule)]
+            results.append(Finding.inconclusive(name, observation))
+        return results or [Finding.passed(name, "no problems found", rule=self.rule)]
 
 
 def resource_check(
@@ -219,7 +217,7 @@ def resource_check(
                 objects = [obj for obj in objects if obj["metadata"].get("namespace", "") in {"", *namespaces}]
             require(objects, f"{kind} in {', '.join(sorted(namespaces))}" if namespaces else kind)
             for obj in objects:
-                report(judge, resource_rule.evaluate(obj, partial(fix, cluster) if fix else None))
+                judge.add(resource_rule.evaluate(obj, partial(fix, cluster) if fix else None))
 
         if not all_namespaces:  # pytest fills only parameters without a default; a direct call may omit ``request``
             names = ("cluster", "judge", "request")

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.workloads.results import RuleResult
+    from pytest_k8sha.core.finding import Finding
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -20,22 +20,22 @@ class RouteAPI:
 
     api_group: str
     route_kinds: Sequence[str]
-    check_references: Callable[[Cluster, Collection[str]], Iterable[RuleResult]]
+    check_references: Callable[[Cluster, Collection[str]], Iterable[Finding]]
     """Evaluates whether its objects refer to objects that exist."""
-    skip_routes: Callable[[Cluster, Collection[str], str], Iterable[RuleResult]]
+    skip_routes: Callable[[Cluster, Collection[str], str], Iterable[Finding]]
     """Returns a skipped result with the given reason for each route."""
 
 
 ROUTE_APIS: ExtensionPoint[RouteAPI] = ExtensionPoint("route_apis")
 
 
-def references(cluster: Cluster, namespaces: Collection[str]) -> Iterator[RuleResult]:
+def references(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:
     """Checks that the routes of all registered APIs refer to objects that exist."""
     for api in ROUTE_APIS:
         yield from api.check_references(cluster, namespaces)
 
 
-def skipped(cluster: Cluster, namespaces: Collection[str], reason: str) -> Iterator[RuleResult]:
+def skipped(cluster: Cluster, namespaces: Collection[str], reason: str) -> Iterator[Finding]:
     """Reports each route as skipped, for a check that supports only Ingresses."""
     for api in ROUTE_APIS:
         yield from api.skip_routes(cluster, namespaces, reason)

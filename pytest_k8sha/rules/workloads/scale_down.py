@@ -10,13 +10,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import remedies, scale_to_zero
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
-from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -60,10 +61,10 @@ def window(scaler: Object) -> int:
     controls=CAPACITY,
 )
 def check_scale_down(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, dips(inventory), _fix))
+    judge.add(with_fixes(inventory, dips(inventory), _fix))
 
 
-def dips(inventory: Inventory) -> Iterator[RuleResult]:
+def dips(inventory: Inventory) -> Iterator[Finding]:
     """Each autoscaler keeps half of its maximum of replicas through a dip of `DIP` seconds in the load.
 
     Raises `NotEvaluated` where there is no autoscaler.
@@ -71,11 +72,13 @@ def dips(inventory: Inventory) -> Iterator[RuleResult]:
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
     for scaler in inventory.autoscalers:
         most, left = int(scaler["spec"]["maxReplicas"]), _left(scaler)
-        yield RuleResult(
-            subject(scaler),
-            ok=left * 2 >= most,
-            seen=f"stabilizationWindowSeconds {window(scaler)}: {left} of {most} replicas are left after {DIP} s "
-            "without measured load",
+        yield Finding.that(
+            left * 2 >= most,
+            scaler,
+            (
+                f"stabilizationWindowSeconds {window(scaler)}: {left} of {most} replicas are left after {DIP} s "
+                "without measured load"
+            ),
             rule=f"an autoscaler removes no more than half of its replicas within {DIP} s",
             remedy=remedies.for_autoscaler(
                 scaler,
@@ -122,7 +125,7 @@ def _kept(policy: Mapping[str, Any], before: int) -> int:
     return before - value if policy["type"] == "Pods" else int(before * (1 - value / 100))
 
 
-def _fix(planner: Planner, result: RuleResult) -> Fix | None:
+def _fix(planner: Planner, result: Finding) -> Fix | None:
     scaler = planner.object(result)
     if scale_to_zero.source_of(scaler):
         return None

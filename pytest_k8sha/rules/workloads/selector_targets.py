@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex
 from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import custom_kinds, operators, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import services
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
 from pytest_k8sha.rules.workloads.objects import labels_of
-from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
@@ -103,10 +103,10 @@ class _Targets:
     controls=REDUNDANCY,
 )
 def check_selectors(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, selectors(inventory), services.fix_selector))
+    judge.add(with_fixes(inventory, selectors(inventory), services.fix_selector))
 
 
-def selectors(inventory: Inventory) -> Iterator[RuleResult]:
+def selectors(inventory: Inventory) -> Iterator[Finding]:
     """Each Service and each PodDisruptionBudget selects pods, and these have each named target port.
 
     Skips Services without a selector, whose endpoints are managed by hand, ExternalName Services, and selectors that
@@ -118,33 +118,32 @@ def selectors(inventory: Inventory) -> Iterator[RuleResult]:
         spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
         selector = spec.get("selector")
         if is_service and (not selector or spec.get("type") == "ExternalName"):
-            yield RuleResult(subject(obj), None, "it has no selector")
+            yield Finding.skipped(obj, "it has no selector")
             continue
         if namespace not in namespaces:
             namespaces[namespace] = _Targets(inventory, namespace)
         targets, full = namespaces[namespace], {"matchLabels": selector} if is_service else selector
         plain = (full or {}).get("matchLabels") or {}
         if next(targets.specs.select(full), None):
-            passed = RuleResult(subject(obj), ok=True, seen=f"selects {text(selector)}")
+            passed = Finding.passed(obj, f"selects {text(selector)}")
             yield _ports(obj, (spec for _, spec in targets.specs.select(full))) if is_service else passed
         elif reason := targets.expected_empty(obj, plain):
-            yield RuleResult(subject(obj), None, reason)
+            yield Finding.skipped(obj, reason)
         else:
             field = "spec.selector" if is_service else "spec.selector.matchLabels"
             yield _misses(obj, text(selector), targets.nearest(plain), field, plain)
 
 
-def _misses(obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]) -> RuleResult:
+def _misses(obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]) -> Finding:
     remedy = f"make {field} equal to the labels in spec.template.metadata.labels of the workload it is meant for"
     role = next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), "")
     if role:
         remedy = (
             f"if {role} is set at run time, find out why no pod has that role, and keep the selector; else {remedy}"
         )
-    return RuleResult(
-        subject(obj),
-        ok=False,
-        seen=f"{selector} matches no pod of the namespace" + (f"; the closest match is {near}" if near else ""),
+    return Finding.failed(
+        obj,
+        f"{selector} matches no pod of the namespace" + (f"; the closest match is {near}" if near else ""),
         rule="a selector matches at least one pod",
         remedy=remedy if role else remedies.for_object(obj, remedy),
         field=field,
@@ -159,18 +158,20 @@ def _likeness(actual: str, expected: str) -> float:
     return SequenceMatcher(None, actual, expected).ratio()
 
 
-def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> RuleResult:
+def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
     spec = service["spec"]
     unknown = [p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)]
     while unknown and (pod := next(pod_specs, None)) is not None:
         names = {port.get("name") for container in long_running(pod) for port in container.get("ports") or []}
         unknown = [name for name in unknown if name not in names]
-    return RuleResult(
-        subject(service),
-        ok=not unknown,
-        seen=f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
-        if unknown
-        else f"selects {text(spec['selector'])}",
+    return Finding.that(
+        not unknown,
+        service,
+        (
+            f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
+            if unknown
+            else f"selects {text(spec['selector'])}"
+        ),
         rule="a selector matches at least one pod, and each named targetPort exists in those pods",
         remedy="make spec.ports[].targetPort equal to the name of a port in spec.template.spec.containers[].ports",
         field="spec.ports",

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import shared_claims
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy, selected_replicas
@@ -19,10 +20,9 @@ from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
-from pytest_k8sha.rules.workloads.model import ZONE, RuleResult, is_ready
+from pytest_k8sha.rules.workloads.model import ZONE, is_ready
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.replacements import ONE_REPLICA, replaceable
-from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
@@ -60,38 +60,37 @@ COMPARED = 10
     controls=REDUNDANCY,
 )
 def check_constraints(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, spread_constraints(inventory), spreading.fix))
+    judge.add(with_fixes(inventory, spread_constraints(inventory), spreading.fix))
 
 
 @for_any_kind
-def spread_constraints(inventory: Inventory) -> Iterator[RuleResult]:
+def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
     """Each workload of two or more replicas has a required constraint to spread over nodes and over zones, with a
     selector that matches its own pods, and nothing else confines it to one node or zone."""
     return _over_places(Topology(inventory), _constrained)
 
 
-def _over_places(topology: Topology, judge: Callable[[Topology, Workload, str], RuleResult]) -> Iterator[RuleResult]:
+def _over_places(topology: Topology, judge: Callable[[Topology, Workload, str], Finding]) -> Iterator[Finding]:
     """Yields the result of ``judge`` for each workload with several replicas, for nodes and for zones."""
     inventory = topology.inventory
     for workload in inventory.scalable:
         if inventory.wanted(workload) < 2:
-            yield RuleResult(str(workload), None, ONE_REPLICA)
+            yield Finding.skipped(workload, ONE_REPLICA)
         else:
             yield from (judge(topology, workload, key) for key in PLACES)
     yield from left_out(inventory)
 
 
-def _constrained(topology: Topology, workload: Workload, key: str) -> RuleResult:
+def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     domain, replicas = PLACES[key], topology.inventory.wanted(workload)
     terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
     effective, binding = [term for term in terms if term.selects_self], [term for term in terms if term.binds(replicas)]
     subject = f"{workload} over {domain}s"
 
-    def failure(code: str, observation: str, remedy: str = "", field: str = CONSTRAINTS) -> RuleResult:
-        return RuleResult(
+    def failure(code: str, observation: str, remedy: str = "", field: str = CONSTRAINTS) -> Finding:
+        return Finding.failed(
             subject,
-            ok=False,
-            seen=observation,
+            observation,
             rule=f"replicas are spread over {domain}s by a required scheduling constraint",
             remedy=remedy or _spread_remedy(topology, workload, key),
             field=field,
@@ -102,7 +101,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> RuleResult
     # Without nodes, as in the linter, a constraint over zones shows that the cluster is meant to have several.
     unzoned = key == ZONE and not topology.zoned
     if unzoned and (topology.nodes or not terms):
-        return RuleResult(subject, None, ONE_ZONE if topology.nodes else ZONES_UNKNOWN)
+        return Finding.skipped(subject, ONE_ZONE if topology.nodes else ZONES_UNKNOWN)
     if terms and not effective:
         selectors = "; ".join(
             f"{_described(term, replicas)} selects "
@@ -116,7 +115,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> RuleResult
     cause = confinement(topology, workload, key)
     if not binding and not (unzoned and cause):
         observation = f"{_described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
-        return RuleResult(subject, None, ZONES_UNKNOWN) if unzoned else failure("spread-not-enforced", observation)
+        return Finding.skipped(subject, ZONES_UNKNOWN) if unzoned else failure("spread-not-enforced", observation)
     # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
     scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
     if cause and not (cause.scalable and scales_up):
@@ -126,7 +125,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> RuleResult
     gaps = [_gap(topology, workload, term) for term in binding]
     if gaps[0] and all(gaps):
         return failure(*gaps[0])
-    return RuleResult(subject, ok=True, seen=binding[0].description, field=CONSTRAINTS)
+    return Finding.passed(subject, binding[0].description, field=CONSTRAINTS)
 
 
 def _described(term: Term, replicas: int) -> str:
@@ -253,28 +252,28 @@ def placed(inventory: Inventory, workload: Workload, key: str) -> Counter[str]:
     controls=REDUNDANCY,
 )
 def check_placement(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, placement(inventory), spreading.fix))
+    judge.add(with_fixes(inventory, placement(inventory), spreading.fix))
 
 
 @for_any_kind
-def placement(inventory: Inventory) -> Iterator[RuleResult]:
+def placement(inventory: Inventory) -> Iterator[Finding]:
     """Workloads of two or more replicas run on two nodes and, where the cluster has them, in two zones."""
     return _over_places(Topology(inventory), _check_placement)
 
 
-def _check_placement(topology: Topology, workload: Workload, key: str) -> RuleResult:
+def _check_placement(topology: Topology, workload: Workload, key: str) -> Finding:
     domain = PLACES[key]
     subject = f"{workload} over {domain}s"
     if key == ZONE and not topology.zoned:
-        return RuleResult(subject, None, ONE_ZONE)
+        return Finding.skipped(subject, ONE_ZONE)
     counts = placed(topology.inventory, workload, key)
     domain_count = len(counts.keys() - {UNKNOWN})
     if domain_count < 2 and counts[UNKNOWN]:
         return replace(_inconclusive(subject, counts, key), name=str(workload))
-    return RuleResult(
+    return Finding.that(
+        domain_count >= 2,
         subject,
-        ok=domain_count >= 2,
-        seen=f"{counts.total()} of {workload.replicas} replicas are ready: {_listed(counts)}",
+        f"{counts.total()} of {workload.replicas} replicas are ready: {_listed(counts)}",
         rule=f"the replicas of a workload run on two {domain}s or more",
         remedy=_placement_remedy(topology, workload, key, counts) if domain_count < 2 else "",
         name=str(workload),
@@ -293,21 +292,21 @@ def _check_placement(topology: Topology, workload: Workload, key: str) -> RuleRe
     controls=REDUNDANCY,
 )
 def check_domain_loss(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, losses(inventory), fix_domain_loss))
+    judge.add(with_fixes(inventory, losses(inventory), fix_domain_loss))
 
 
 @for_any_kind
-def losses(inventory: Inventory) -> Iterator[RuleResult]:
+def losses(inventory: Inventory) -> Iterator[Finding]:
     """After the loss of any node or zone, the ``minAvailable`` of the budget and at least one replica remain ready.
     Reports each workload once, with its worst loss."""
     topology, needs = Topology(inventory), _Needs(inventory)
     for workload in inventory.scalable:
         if reason := inventory.redundancy_exemption(workload):
-            yield RuleResult(str(workload), None, reason)
+            yield Finding.skipped(workload, reason)
             continue
         for key, domain in PLACES.items():
             if key == ZONE and not topology.zoned:
-                yield RuleResult(f"{workload} without a zone", None, ONE_ZONE)
+                yield Finding.skipped(f"{workload} without a zone", ONE_ZONE)
                 continue
             counts = placed(inventory, workload, key)
             total, unknown = counts.total(), counts[UNKNOWN]
@@ -320,11 +319,13 @@ def losses(inventory: Inventory) -> Iterator[RuleResult]:
                 continue
             remaining = f"{'fewer' if total > lost else 'no'} ready replicas would remain, {need} must ({why})"
             code = "below-min-available" if total > lost else "no-replica-remains" if total else "no-ready-replica"
-            yield RuleResult(
+            yield Finding.that(
+                total - lost >= need,
                 subject,
-                ok=total - lost >= need,
-                seen=f"{total - lost} of {total} ready replicas would remain, {need} must stay available ({why}); "
-                f"now {_listed(counts)}",
+                (
+                    f"{total - lost} of {total} ready replicas would remain, {need} must stay available ({why}); "
+                    f"now {_listed(counts)}"
+                ),
                 rule=f"the loss of one {domain} leaves as many ready replicas as the service needs",
                 remedy=_placement_remedy(topology, workload, key, counts, need) if total - lost < need else "",
                 name=str(workload),
@@ -350,9 +351,9 @@ def _placement_remedy(topology: Topology, workload: Workload, key: str, counts: 
     return "; then ".join(filter(None, [*steps, _spread_remedy(topology, workload, key, restart=uneven)]))
 
 
-def _inconclusive(subject: str, counts: Counter[str], key: str) -> RuleResult:
+def _inconclusive(subject: str, counts: Counter[str], key: str) -> Finding:
     reason = f"{_listed(counts)}: label the nodes with {key} to show where those pods run"
-    return RuleResult(subject, ok=None, seen=reason, open=True)
+    return Finding.inconclusive(subject, reason)
 
 
 class _Needs:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import RuleResult, is_ready, require
-from pytest_k8sha.rules.workloads.results import code_of, report
+from pytest_k8sha.rules.workloads.model import is_ready, require
+from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -30,10 +31,10 @@ RESTARTS = 5
 )
 def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
     require([workload for workload in inventory.scalable if workload.kind == "StatefulSet"], "running StatefulSet")
-    report(judge, health(inventory, cluster.snapshot.list("v1", "PersistentVolumeClaim")))
+    judge.add(health(inventory, cluster.snapshot.list("v1", "PersistentVolumeClaim")))
 
 
-def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[RuleResult]:
+def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[Finding]:
     """Evaluates the health of each StatefulSet. ``claims`` are all PersistentVolumeClaims."""
     phases = {
         (c["metadata"].get("namespace", ""), c["metadata"]["name"]): (c.get("status") or {}).get("phase", "")
@@ -43,13 +44,13 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
         if workload.kind != "StatefulSet" or workload.derived:
             continue
         if not workload.replicas:
-            yield RuleResult(str(workload), ok=None, seen="it is scaled to 0")
+            yield Finding.skipped(workload, "it is scaled to 0")
             continue
         problems = [*_pods(inventory, workload), *_claims(workload, phases)]
-        yield RuleResult(
-            str(workload),
-            ok=not problems,
-            seen="; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready",
+        yield Finding.that(
+            not problems,
+            workload,
+            "; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready",
             rule=f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound",
             remedy="read the events of the pod or claim that is named, and the log of the container's last run",
             code=code_of("unhealthy", (code for code, _ in problems)),

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import scale_to_zero
 from pytest_k8sha.rules.workloads.objects import controller, is_terminated, owner_of
-from pytest_k8sha.rules.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -40,18 +40,18 @@ def groups(inventory: Inventory) -> dict[str, list[Object]]:
     return pods_by_owner
 
 
-def unjudged(inventory: Inventory) -> Iterator[RuleResult]:
+def unjudged(inventory: Inventory) -> Iterator[Finding]:
     """Skips the pods of no workload, and gives the reason."""
     for name, pods in groups(inventory).items():
         if all(map(runs_to_completion, pods)):
-            yield RuleResult(name, None, "its pods run to completion, so it is not a service")
+            yield Finding.skipped(name, "its pods run to completion, so it is not a service")
         elif not owner_of(pods[0]):
-            yield RuleResult(name, None, "a pod without a controller has no replicas and no template")
+            yield Finding.skipped(name, "a pod without a controller has no replicas and no template")
         else:
-            yield RuleResult(name, None, f"its {len(pods)} pods belong to no workload that is checked")
+            yield Finding.skipped(name, f"its {len(pods)} pods belong to no workload that is checked")
 
 
-def left_out(inventory: Inventory) -> Iterator[RuleResult]:
+def left_out(inventory: Inventory) -> Iterator[Finding]:
     """Skips what `Inventory.scalable` omits, except DaemonSets: the pods of no workload, and workloads at 0."""
     yield from unjudged(inventory)
     for workload in inventory.workloads:
@@ -60,4 +60,4 @@ def left_out(inventory: Inventory) -> Iterator[RuleResult]:
                 " although it has an autoscaler (see AVL-HPA-001)" if inventory.indexes.autoscaler_of(workload) else ""
             )
             reason = scale_to_zero.intended(inventory.indexes, workload) or f"it is scaled to 0{hint}"
-            yield RuleResult(str(workload), None, reason)
+            yield Finding.skipped(workload, reason)

@@ -7,16 +7,16 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import scaled
+from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, shared_claims, surge, unmanaged_pods
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts, selected_replicas
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, RuleResult, subject
+from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, subject
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -44,11 +44,11 @@ _NO_SURGE = "surge-pod-blocked"
     controls=REDUNDANCY,
 )
 def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
-    report(judge, with_fixes(inventory, rollout(inventory), rollouts.fix))
+    judge.add(with_fixes(inventory, rollout(inventory), rollouts.fix))
 
 
 @remedies.for_any_kind
-def rollout(inventory: Inventory) -> Iterator[RuleResult]:
+def rollout(inventory: Inventory) -> Iterator[Finding]:
     """An update leaves enough replicas: its strategy is not Recreate, and maxUnavailable stays within the budget, which
     a rolling update ignores. With no unavailable replica, an additional pod must be able to start."""
 
@@ -61,36 +61,35 @@ def rollout(inventory: Inventory) -> Iterator[RuleResult]:
     autoscalers = NodeAutoscalers(inventory)
     for workload in (w for w in inventory.workloads if w.scalable and inventory.wanted(w)):
         if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
-            result = RuleResult(str(workload), None, f"the update strategy of this {workload.kind} is not evaluated")
+            result = Finding.skipped(workload, f"the update strategy of this {workload.kind} is not evaluated")
         elif workload.kind == "StatefulSet":
             result = _stateful_rollout(workload)
-            if result.ok is False and inventory.indexes.replica_group(workload):
-                result = RuleResult(str(workload), None, "its operator updates it as one of several replicas")
+            if result.is_failed and inventory.indexes.replica_group(workload):
+                result = Finding.skipped(workload, "its operator updates it as one of several replicas")
         elif inventory.must_run_alone(workload):
-            result = RuleResult(str(workload), None, ALONE)
+            result = Finding.skipped(workload, ALONE)
         elif value_at(workload.spec, "strategy.type") == "Recreate":
             result = _recreate(inventory, autoscalers, workload)
         else:
             result = _rolling(inventory, autoscalers, workload, allowed)
-        if result.ok is False and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
-            result = RuleResult(str(workload), None, SINGLE_WORKER)
+        if result.is_failed and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
+            result = Finding.skipped(workload, SINGLE_WORKER)
         yield result
     yield from unmanaged_pods.left_out(inventory)
 
 
-def _recreate(inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload) -> RuleResult:
+def _recreate(inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload) -> Finding:
     if inventory.indexes.replica_group(workload):
-        return RuleResult(str(workload), None, "its operator updates it as one of several replicas")
+        return Finding.skipped(workload, "its operator updates it as one of several replicas")
     remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1"
     if obstacle := surge.obstacle(inventory, autoscalers, workload):
         if obstacle.claim or inventory.wanted(workload) == 1:
             remedy = f"keep Recreate for now, as {obstacle.reason}; first {obstacle.remedy}, then use RollingUpdate"
         else:
             remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 1, maxSurge: 0"
-    return RuleResult(
-        str(workload),
-        ok=False,
-        seen="strategy Recreate: every update stops all replicas before the first new one starts",
+    return Finding.failed(
+        workload,
+        "strategy Recreate: every update stops all replicas before the first new one starts",
         rule=_RULE,
         remedy=remedy if obstacle else shared_claims.qualified(workload, remedy),
         field="spec.strategy.type",
@@ -107,7 +106,7 @@ def _parameters(workload: Workload) -> tuple[str, Object]:
 
 def _rolling(
     inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload, allowed: Callable[[str], int]
-) -> RuleResult:
+) -> Finding:
     replicas, (path, parameters) = inventory.wanted(workload), _parameters(workload)
     max_unavailable = parameters.get("maxUnavailable", "25%")
     unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
@@ -116,17 +115,19 @@ def _rolling(
     # The budget's other workloads are assumed to have all their replicas.
     budgets = [b for b in inventory.budgets_of(workload) if selected_replicas(inventory, b, workload) == replicas]
     stay = max([1, *(replicas - allowed(subject(budget)) for budget in budgets)])
-    result = RuleResult(
-        str(workload),
-        ok=unavailable == 0 or replicas - unavailable >= stay,
-        seen=f"maxUnavailable {max_unavailable} of {replicas} leaves {replicas - unavailable} serving, "
-        f"{stay} must stay available",
+    result = Finding.that(
+        unavailable == 0 or replicas - unavailable >= stay,
+        workload,
+        (
+            f"maxUnavailable {max_unavailable} of {replicas} leaves {replicas - unavailable} serving, "
+            f"{stay} must stay available"
+        ),
         rule=_RULE,
         remedy=f"set {path}.maxUnavailable: 0 and maxSurge: 1",
         field=f"{path}.maxUnavailable",
         code="max-unavailable-too-high",
     )
-    obstacle = None if result.ok and unavailable else surge.obstacle(inventory, autoscalers, workload)
+    obstacle = None if result.is_passed and unavailable else surge.obstacle(inventory, autoscalers, workload)
     if obstacle is None:
         return result
     if obstacle.claim:
@@ -136,31 +137,28 @@ def _rolling(
     else:
         remedy = f"{obstacle.remedy}; or run more replicas than must stay available, with {path}.maxUnavailable: 1"
     if unavailable:
-        return replace(result, remedy=f"{remedy} (not 0, as {obstacle.reason})", field=path)
+        return replace(result, remedy=f"{remedy} (not 0, as {obstacle.reason})", location=Location(path))
     observation = (
         f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready, and {obstacle.reason}"
     )
     if not obstacle.certain:
-        return RuleResult(str(workload), None, observation, open=True)
+        return Finding.inconclusive(workload, observation)
     rule = "an update can finish: an old pod may stop first, or an additional pod can start"
-    return replace(
-        result, ok=False, seen=observation, rule=rule, remedy=remedy, field=path, code=f"{_NO_SURGE}:{obstacle.code}"
-    )
+    code = f"{_NO_SURGE}:{obstacle.code}"
+    return Finding.failed(workload, observation, rule=rule, remedy=remedy, field=path, code=code)
 
 
-def _stateful_rollout(workload: Workload) -> RuleResult:
+def _stateful_rollout(workload: Workload) -> Finding:
     strategy = workload.spec.get("updateStrategy") or {}
     max_unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", 1)
     # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).
     unavailable = min(workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False)))
     if strategy.get("type") == "OnDelete":
-        return RuleResult(
-            str(workload), None, "updateStrategy OnDelete: pods are updated only when an operator deletes them"
-        )
-    return RuleResult(
-        str(workload),
-        ok=workload.replicas - unavailable >= 1,
-        seen=f"an update stops {unavailable} of {workload.replicas} replicas at a time",
+        return Finding.skipped(workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them")
+    return Finding.that(
+        workload.replicas - unavailable >= 1,
+        workload,
+        f"an update stops {unavailable} of {workload.replicas} replicas at a time",
         rule=_RULE,
         remedy="run at least 2 replicas (spec.replicas), with spec.updateStrategy.rollingUpdate.maxUnavailable: 1",
         field="spec.replicas",

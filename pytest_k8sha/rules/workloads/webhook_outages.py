@@ -9,9 +9,10 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.rules.workloads.admission_requests import NAME_LABEL, Request
-from pytest_k8sha.rules.workloads.model import RuleResult, controller
+from pytest_k8sha.rules.workloads.model import controller
 from pytest_k8sha.rules.workloads.webhooks import RULE
 
 if TYPE_CHECKING:
@@ -74,11 +75,11 @@ def _blocks(hook: Hook, other: Hook) -> bool | None:
     return hook.fails and not same_server and other.has_selector and hook.matches(other.startup_requests)
 
 
-def _failed(hook: Hook, code: str, observation: str, remedy: str) -> RuleResult:
-    return RuleResult(str(hook), ok=False, seen=observation, rule=RULE, remedy=remedy, code=code)
+def _failed(hook: Hook, code: str, observation: str, remedy: str) -> Finding:
+    return Finding.failed(hook, observation, rule=RULE, remedy=remedy, code=code)
 
 
-def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[RuleResult]:
+def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]:
     """Only failed and inconclusive results; `pytest_k8sha.rules.workloads.webhooks.judged` has the passing ones."""
     for hook in selected:
         if hook.fails and hook.webhook.get("rules"):
@@ -91,7 +92,7 @@ def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[RuleResu
     yield from _total_timeout(selected, state)
 
 
-def _port(hook: Hook) -> Iterator[RuleResult]:
+def _port(hook: Hook) -> Iterator[Finding]:
     spec, number = hook.service.get("spec"), hook.webhook["clientConfig"]["service"].get("port", 443)
     if not spec or spec.get("type") == "ExternalName":
         return
@@ -110,7 +111,7 @@ def _port(hook: Hook) -> Iterator[RuleResult]:
             )
 
 
-def _ca_bundle(hook: Hook) -> Iterator[RuleResult]:
+def _ca_bundle(hook: Hook) -> Iterator[Finding]:
     from cryptography import x509
 
     bundle = hook.webhook["clientConfig"].get("caBundle")
@@ -137,7 +138,7 @@ def _ca_bundle(hook: Hook) -> Iterator[RuleResult]:
         yield _failed(hook, "expired-ca-bundle", observation, f"renew the CA and the serving certificate; {remedy}")
 
 
-def _cycle(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
+def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
     """Finds the shortest cycle that begins with a Service whose pods this webhook blocks."""
     servers = {other.place: other for other in state.hooks}
     blocked = {service: _blocks(hook, other) for service, other in sorted(servers.items())}
@@ -156,9 +157,7 @@ def _cycle(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
                 f"dependency cycle: it must admit the pods of {chain}; if all are down, none of them can start"
             )
             if certainty is None:
-                yield RuleResult(
-                    str(hook), None, f"unless its matchConditions exclude them, a {observation}", open=True
-                )
+                yield Finding.inconclusive(hook, f"unless its matchConditions exclude them, a {observation}")
                 return
             namespace = servers[path[0]].home["metadata"]["name"]
             remedy = (
@@ -169,7 +168,7 @@ def _cycle(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
             return
 
 
-def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
+def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[Finding]:
     if not hook.has_selector:  # its server does not run in this cluster's pods
         return
     exclude = f"with a namespaceSelector ({NAME_LABEL} NotIn)"
@@ -198,16 +197,14 @@ def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
         if matched := _names(request for request in requests if request.matched_by(hook.webhook)):
             yield _failed(hook, code, f"it fails closed on {matched}: while it is down, {effect}", remedy)
         elif unknown := _names(request for request in requests if request.matched_by(hook.webhook) is None):
-            yield RuleResult(
-                str(hook), None, f"cannot evaluate whether its matchConditions exclude {unknown}", open=True
-            )
+            yield Finding.inconclusive(hook, f"cannot evaluate whether its matchConditions exclude {unknown}")
 
 
 def _names(requests: Iterable[Request]) -> str:
     return ", ".join(sorted(set(map(str, requests))))
 
 
-def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
+def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[Finding]:
     """A webhook that fails open delays each request by its timeout while it hangs."""
     election = next(admission_requests.to_renew_leases(state.namespaces))
     if hook.timeout >= RENEW_DEADLINE and election.matched_by(hook.webhook):
@@ -219,7 +216,7 @@ def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[RuleResult]:
         yield _failed(hook, "timeout-exceeds-lease-deadline", observation, remedy)
 
 
-def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[RuleResult]:
+def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]:
     """Mutating webhooks are called one after another, then the validating ones in parallel."""
     fail_open = [hook for hook in state.hooks if not hook.fails]
     if _delay(fail_open) < REQUEST_DEADLINE:

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.selectors import covers, selects
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import admission_requests, match_conditions
-from pytest_k8sha.rules.workloads.model import RuleResult, controller, is_serving
+from pytest_k8sha.rules.workloads.model import controller, is_serving
 from pytest_k8sha.rules.workloads.namespaces import is_managed
 from pytest_k8sha.rules.workloads.objects import labels_of
 
@@ -150,44 +151,41 @@ def read_all(cluster: Cluster) -> Iterator[Hook]:
         yield Hook(configuration, webhook, tuple(selected), home, service, mutating=kind.startswith("Mutating"))
 
 
-def judged(hooks: Iterable[Hook]) -> Iterator[RuleResult]:
+def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
     """Each webhook that fails closed has two ready pods on two nodes, and does not have to admit its own pods."""
     for hook in hooks:
         if not hook.fails:
-            yield RuleResult(
-                str(hook), ok=None, seen="it fails open (failurePolicy: Ignore), so writes succeed without it"
-            )
+            yield Finding.skipped(hook, "it fails open (failurePolicy: Ignore), so writes succeed without it")
         elif not hook.webhook.get("rules"):
-            yield RuleResult(str(hook), ok=None, seen="it has no rules, so it is never called")
+            yield Finding.skipped(hook, "it has no rules, so it is never called")
         elif not hook.service.get("spec"):
-            yield RuleResult(
-                str(hook),
-                ok=False,
-                seen="failurePolicy Fail, and its Service does not exist, so every request that it matches is rejected",
+            yield Finding.failed(
+                hook,
+                "failurePolicy Fail, and its Service does not exist, so every request that it matches is rejected",
                 rule=RULE,
                 remedy="correct clientConfig.service, or delete the configuration if its program was uninstalled",
                 code="missing-service",
             )
         elif not hook.has_selector:
-            yield RuleResult(str(hook), ok=None, seen="its Service selects no pods, so its replicas are not known")
+            yield Finding.skipped(hook, "its Service selects no pods, so its replicas are not known")
         else:
             yield _replicas(hook)
             yield _own_pods(hook)
 
 
-def _replicas(hook: Hook) -> RuleResult:
+def _replicas(hook: Hook) -> Finding:
     nodes = {pod["spec"].get("nodeName", "") for pod in hook.ready}
-    return RuleResult(
-        str(hook),
-        ok=len(nodes) >= 2,
-        seen=f"failurePolicy Fail, and it is served by {len(hook.ready)} ready pods on {len(nodes)} nodes",
+    return Finding.that(
+        len(nodes) >= 2,
+        hook,
+        f"failurePolicy Fail, and it is served by {len(hook.ready)} ready pods on {len(nodes)} nodes",
         rule="a webhook that fails closed has two ready pods or more, on two nodes",
         remedy="run two replicas on two nodes, or set failurePolicy: Ignore where that is safe",
         code="single-node" if nodes else "no-ready-endpoints",
     )
 
 
-def _own_pods(hook: Hook) -> RuleResult:
+def _own_pods(hook: Hook) -> Finding:
     requests = list(hook.startup_requests)
     mounts_secret = any("secret" in volume for pod in hook.pods for volume in pod["spec"].get("volumes") or [])
     if mounts_secret and not hook.webhook.get("objectSelector"):  # the labels of the Secret are not read
@@ -195,17 +193,17 @@ def _own_pods(hook: Hook) -> RuleResult:
         requests += [admission_requests.Request(verb, "", "secrets", hook.home) for verb in ("CREATE", "UPDATE")]
     name, blocks = f"{hook}, its own pods", hook.matches(requests)
     if blocks is None:
-        return RuleResult(name, None, "cannot evaluate whether its matchConditions exclude its own pods", open=True)
+        return Finding.inconclusive(name, "cannot evaluate whether its matchConditions exclude its own pods")
     matched = sorted({str(request) for request in requests if request.matched_by(hook.webhook)})
     observation = "it does not intercept its own pods"
     if any(request.startswith("CREATE pods in") for request in matched):
         observation = "it must admit its own pods: if all of them are down, none can be recreated"
     elif matched:
         observation = f"it must allow {', '.join(matched)}: while it is down, its own recovery is blocked"
-    return RuleResult(
+    return Finding.that(
+        not blocks,
         name,
-        ok=not blocks,
-        seen=observation,
+        observation,
         rule="a webhook that fails closed does not intercept its own pods",
         remedy=f"exclude it: namespaceSelector with {NAME_LABEL} NotIn [{hook.home['metadata']['name']}]",
         name=str(hook),

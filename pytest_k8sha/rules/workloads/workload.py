@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.injectors import proxy_names
 from pytest_k8sha.rules.workloads.objects import annotations_of, group_of, labels_of, owner_of
 
@@ -64,6 +65,10 @@ class Workload:
     @cached_property
     def uid(self) -> str:
         return str(self.obj["metadata"].get("uid", ""))
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef(self.kind, self.name, self.namespace, self.obj.get("apiVersion", ""))
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" + (f" ({self.suffix})" if self.suffix else "")

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.probes import control_plane, managed_control_plane
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -33,7 +32,7 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
     addresses = control_plane.addresses(servers)
     description = f"an API server answers at its own address ({addresses}), bypassing the load balancer"
     if judge.control(control_plane.reachable(responses), description, remedy=control_plane.UNREACHABLE):
-        report(judge, control_plane.judge_health(servers, responses))
+        judge.add(control_plane.judge_health(servers, responses))
 
 
 @check(
@@ -51,9 +50,9 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
 def check_leases(cluster: Cluster, judge: Judge) -> None:
     now, leases = control_plane.server_time(cluster), control_plane.identity_leases(cluster)
     if service := managed_control_plane.find(cluster):
-        report(judge, managed_control_plane.judge_identities(service, leases, now))
+        judge.add(managed_control_plane.judge_identities(service, leases, now))
     else:
-        report(judge, control_plane.judge_identities(control_plane.endpoints(cluster), leases, now))
+        judge.add(control_plane.judge_identities(control_plane.endpoints(cluster), leases, now))
 
 
 @check(
@@ -68,4 +67,4 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
 def check_count(cluster: Cluster, judge: Judge) -> None:
     servers, service = control_plane.endpoints(cluster), managed_control_plane.find(cluster)
     managed = service and managed_control_plane.judge_number(service, servers)
-    report(judge, managed or control_plane.judge_number(servers))
+    judge.add(managed or control_plane.judge_number(servers))

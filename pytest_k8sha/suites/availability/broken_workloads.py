@@ -14,7 +14,7 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
-from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, report, require
+from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, require
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -113,7 +113,7 @@ class BrokenWorkloads:
 
     def judge(self, cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
         """Reports one finding per workload. For a broken one it includes the container's reason and last log lines."""
-        report(judge, unmanaged_pods.left_out(inventory))
+        judge.add(unmanaged_pods.left_out(inventory))
         for workload in inventory.scalable:
             pods, failure = inventory.pods_of(workload), failure_of(inventory, workload)
             ready = sum(map(is_ready, pods))

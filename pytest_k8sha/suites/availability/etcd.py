@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.rules.workloads.model import RuleResult
+from pytest_k8sha.core.finding import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -52,7 +52,7 @@ def look(etcd: Etcd) -> list[Look]:
     return replies
 
 
-def judge_voters(looks: list[Look]) -> Iterator[RuleResult]:
+def judge_voters(looks: list[Look]) -> Iterator[Finding]:
     """Checks for an odd number of voting members, at least three. A learner does not vote, and an even number adds no
     fault tolerance."""
     members = {m.id: m for reply in looks for m in reply.members}
@@ -63,10 +63,10 @@ def judge_voters(looks: list[Look]) -> Iterator[RuleResult]:
     if learners:
         summary += f"; {len(learners)} non-voting (learner): {', '.join(learners)}"
     even = len(voters) % 2 == 0
-    yield RuleResult(
+    yield Finding.that(
+        len(voters) >= MIN_VOTERS and not even,
         "etcd",
-        ok=len(voters) >= MIN_VOTERS and not even,
-        seen=f"{summary}; {tolerated} may be lost" + (", the same as with one member fewer" if even else ""),
+        f"{summary}; {tolerated} may be lost" + (", the same as with one member fewer" if even else ""),
         rule=f"{MIN_VOTERS} voting members or more, an odd number, so that one may be lost",
         remedy=(
             "add one member at a time as a learner (etcdctl member add --learner), because a voting member that has "

@@ -11,7 +11,7 @@ from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import budgets, node_autoscalers, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.model import is_ready, report
+from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -70,14 +70,14 @@ def check_evictions(cluster: Cluster, inventory: Inventory, judge: Judge) -> Non
 def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
     """Requests a dry-run eviction for each workload. A workload without a scheduled pod is inconclusive."""
     deadline = clock.Deadline(COUNTED)
-    report(judge, unmanaged_pods.left_out(inventory))
+    judge.add(unmanaged_pods.left_out(inventory))
     for workload in inventory.scalable:
         if _check_workload(cluster, judge, inventory, workload, deadline):
             continue
         # All pods were replaced since the inventory was read, for example by a rollout.
         if not _check_workload(cluster, judge, _refreshed(cluster, inventory, workload), workload, deadline):
             judge.unsure(workload, "every pod selected for eviction had already been deleted")
-    report(judge, node_autoscalers.disruption_blockers(inventory))
+    judge.add(node_autoscalers.disruption_blockers(inventory))
 
 
 def _pods_to_evict(inventory: Inventory, workload: Workload) -> list[Object]:

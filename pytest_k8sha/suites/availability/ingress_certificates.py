@@ -17,14 +17,14 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
-from pytest_k8sha.rules.workloads.results import report
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
 
@@ -128,7 +128,7 @@ class CertificateSources:
     """The resources of `CERTIFICATE_ISSUERS`, by namespace and Secret."""
 
 
-TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | RuleResult]]] = ExtensionPoint(
+TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] = ExtensionPoint(
     "tls_host_finders"
 )
 """Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
@@ -164,12 +164,12 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
 def check_hosts(cluster: Cluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]) -> None:
     selected = inventory.read(cluster, namespaces).ingresses
     gateways = (entry for find in TLS_HOST_FINDERS for entry in find(cluster, namespaces))
-    report(judge, judge_hosts(cluster, selected, goals["certificate"], gateways))
+    judge.add(judge_hosts(cluster, selected, goals["certificate"], gateways))
 
 
 def judge_hosts(
-    cluster: Cluster, ingresses: Iterable[Object], left: float, gateways: Iterable[TlsHost | RuleResult] | None = None
-) -> Iterator[RuleResult]:
+    cluster: Cluster, ingresses: Iterable[Object], left: float, gateways: Iterable[TlsHost | Finding] | None = None
+) -> Iterator[Finding]:
     """Checks every host. Certificates must be valid for ``left`` seconds from now, by the server's clock.
 
     ``gateways`` is what the `TLS_HOST_FINDERS` return. Raises `NotEvaluated` if no Ingress or listener has TLS.
@@ -254,13 +254,13 @@ def _issuer_of(resource: Object) -> CertificateIssuer:
     return max(CERTIFICATE_ISSUERS, key=lambda issuer: (issuer.api_version == version, issuer.kind == kind))
 
 
-def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minimum: timedelta) -> RuleResult:
+def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minimum: timedelta) -> Finding:
     """Checks the certificate of one host, and the status of its issuer's resource, if there is one."""
     try:
         certificate = _find_certificate(entrance, sight)
     except Inconclusive as error:
         managed = _managed_certificate(entrance, sight)
-        finding = RuleResult(str(entrance), None, error.problem, open=True)
+        finding = Finding.inconclusive(entrance, error.problem)
     else:
         managed = _managed_certificate(entrance, sight, certificate)
         finding = _check_validity(entrance, certificate, moment, minimum, managed)
@@ -271,16 +271,15 @@ def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minim
     if problem is None:
         return finding
     observation = f"{finding.seen}; {issuer.name}: {subject(managed)} is not Ready: {problem.message}"
-    if not finding.ok:
+    if not finding.is_passed:
         return replace(finding, seen=observation)
     if not problem.overdue:
-        return RuleResult(str(entrance), None, observation, open=True)
+        return Finding.inconclusive(entrance, observation)
     command = commands.command("kubectl describe {}", issuer.kind.lower())
     remedy = f"find the cause with `{command}`: the current certificate will not be renewed"
-    return RuleResult(
-        str(entrance),
-        ok=False,
-        seen=observation,
+    return Finding.failed(
+        entrance,
+        observation,
         rule=f"the {issuer.kind} that {issuer.name} renews is Ready",
         remedy=remedy,
         code="certificate-not-ready",
@@ -302,7 +301,7 @@ def _managed_certificate(
 
 def _check_validity(
     tls_host: TlsHost, certificate: Certificate | str, moment: datetime, minimum: timedelta, managed: Object | None
-) -> RuleResult:
+) -> Finding:
     if isinstance(certificate, str):
         valid, validity, code = False, certificate, "missing-reference-grant" if tls_host.problem else "no-certificate"
     else:
@@ -313,15 +312,17 @@ def _check_validity(
         if not valid and managed and (issuer := _issuer_of(managed)).renews_in_time(managed, certificate, moment):
             valid, validity = True, f"{validity}, and {issuer.name} renews it in time"
     field = "tls.certificateRefs" if tls_host.is_listener else "spec.tls"
-    return RuleResult(
-        str(tls_host),
-        ok=valid,
-        seen=validity,
+    return Finding.that(
+        valid,
+        tls_host,
+        validity,
         rule=f"it has a certificate for the host, valid now and for {minimum.total_seconds() / 86400:g} days from now",
-        remedy="create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"
-        if tls_host.problem
-        else f"put a certificate for the host into the Secret that {field} names, and renew it automatically, "
-        "for example with cert-manager",
+        remedy=(
+            "create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"
+            if tls_host.problem
+            else f"put a certificate for the host into the Secret that {field} names, and renew it automatically, "
+            "for example with cert-manager"
+        ),
         code=code,
     )
 

@@ -14,7 +14,7 @@ from pytest_k8sha.faults.probes.node_ports import address_of
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads import route_apis
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
-from pytest_k8sha.rules.workloads.model import report, subject
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
 
@@ -137,7 +137,7 @@ def _target(cluster: Cluster, inventory: Inventory, ingress: Object, service: Ob
 def skip_routes(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
     """Reports the Gateway API routes as skipped, because `lose_replica` sends no requests to them."""
     reason = "the trial sends requests through Ingresses only, not through routes"
-    report(judge, route_apis.skipped(cluster, namespaces, reason))
+    judge.add(route_apis.skipped(cluster, namespaces, reason))
 
 
 def lose_replica(

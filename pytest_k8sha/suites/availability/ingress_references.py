@@ -8,14 +8,13 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import conflicts, inventory, route_apis
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import RuleResult
 
 
 @check(
@@ -31,10 +30,10 @@ if TYPE_CHECKING:
     controls=REDUNDANCY,
 )
 def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    report(judge, results(cluster, namespaces))
+    judge.add(results(cluster, namespaces))
 
 
-def results(cluster: Cluster, namespaces: Collection[str]) -> Iterator[RuleResult]:
+def results(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:
     """Raises `NotEvaluated` if there is no Ingress, route or Gateway."""
     workloads = inventory.read(cluster, namespaces)
     of_routes = list(route_apis.references(cluster, namespaces))

@@ -21,7 +21,6 @@ from pytest_k8sha.faults.probes.leader_leases import judge_leaders
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import node_roles
-from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -128,7 +127,7 @@ def candidates(
 def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
-    report(judge, judge_leaders(leases, now, operator=service.name if service else ""))
+    judge.add(judge_leaders(leases, now, operator=service.name if service else ""))
     judge_flags(judge, filter(node_roles.is_static, cluster.snapshot.list("v1", "Pod", "kube-system")))
 
 

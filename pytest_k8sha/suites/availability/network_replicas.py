@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, replicas_of, served
-from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 
 if TYPE_CHECKING:
@@ -31,17 +32,17 @@ def check_replicas(cluster: Cluster, judge: Judge) -> None:
     installed = [replicas for component in components for replicas in replicas_of(cluster, component)]
     require(installed, " or ".join(component.name for component in components))
     nodes = len(cluster.resource("v1", "Node").list())
-    report(judge, (evaluate(replicas, nodes) for replicas in installed))
+    judge.add(evaluate(replicas, nodes) for replicas in installed)
 
 
-def evaluate(replicas: Replicas, nodes: int) -> RuleResult:
+def evaluate(replicas: Replicas, nodes: int) -> Finding:
     """``nodes`` is the size of the cluster."""
     component, ready, total = replicas.component, len(replicas.ready), len(replicas.pods)
     used = sorted({pod["spec"]["nodeName"] for pod in replicas.ready})
     observation = f"{ready} of {total} replicas are ready" + (f", on {', '.join(used)}" if used else "")
     code, remedy = "", component.scale_remedy
     if ready and nodes == 1:
-        return RuleResult(str(replicas), None, "the cluster has one node")
+        return Finding.skipped(replicas, "the cluster has one node")
     if ready < min(total, component.min_replicas):
         command = commands.command("kubectl describe pods -n {} -l {}", replicas.namespace, component.selector)
         code, remedy = "replicas-not-ready", f"see `{command}`"
@@ -49,4 +50,4 @@ def evaluate(replicas: Replicas, nodes: int) -> RuleResult:
         code, observation = "few-replicas", f"it has {total} of at least {component.min_replicas} replicas"
     elif ready > 1 and len(used) == 1:
         code, observation = "replicas-share-node", f"all {ready} ready replicas are on {used[0]}"
-    return RuleResult(str(replicas), not code, observation, remedy=remedy, code=code, namespace=replicas.namespace)
+    return Finding.that(not code, replicas, observation, remedy=remedy, code=code, namespace=replicas.namespace)

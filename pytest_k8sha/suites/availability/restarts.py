@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.data_keys import list_keys
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import unmanaged_pods, webhooks
@@ -22,7 +23,7 @@ from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
 from pytest_k8sha.rules.workloads.restarts.placement import Placement
 from pytest_k8sha.rules.workloads.restarts.registries import Registries, read_credentials
-from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
@@ -45,16 +46,16 @@ class Restarts:
         )
         require(predictions, "workload")
         self.pods = [prediction for prediction in predictions if isinstance(prediction, NextPod)]
-        self.skipped = [prediction for prediction in predictions if isinstance(prediction, RuleResult)]
+        self.skipped = [prediction for prediction in predictions if isinstance(prediction, Finding)]
 
-    def apply(self, judge: Judge, rule: Callable[[NextPod], Iterable[RuleResult]]) -> None:
+    def apply(self, judge: Judge, rule: Callable[[NextPod], Iterable[Finding]]) -> None:
         """Apply a rule to each pod. An error affects only the workloads that need the failed request."""
         for pod in self.pods:
             try:
-                report(judge, rule(pod))
+                judge.add(rule(pod))
             except (Inconclusive, RequestError) as error:
                 judge.unsure(pod.workload, str(error))
-        report(judge, self.skipped)
+        judge.add(self.skipped)
 
     def admission(self) -> Admission:
         cluster = self.cluster
@@ -201,7 +202,7 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     components = ColdStart(Lookup(partial(_list_kind, cluster)), list(webhooks.read_all(cluster)), pods, services)
     results = list(components.results(namespaces))
     require(results, "pod of a fail-closed webhook, cluster DNS or a CSI driver")
-    report(judge, results)
+    judge.add(results)
 
 
 @check(
@@ -214,7 +215,7 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     controls=REDUNDANCY,
 )
 def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> None:
-    report(judge, [*registries.results(restarts.pods), *restarts.skipped])
+    judge.add([*registries.results(restarts.pods), *restarts.skipped])
 
 
 def allowed_registries(hosts: Collection[str]) -> Registries:

@@ -11,8 +11,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import RuleResult, report, subject
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, fix_for
 
 if TYPE_CHECKING:
@@ -55,14 +56,16 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
     for system in installed:
         build_fix = partial(system.fix, cluster) if system.fix else None
         for resource in cluster.resource(system.api_version, system.kind).list():
-            reason = system.applies(resource)
-            problems = [] if reason else combine(system.wrong(resource), system.remedy)
-            [problem] = problems or [Problem(reason or "no problems found", remedy=system.remedy)]
+            if reason := system.applies(resource):
+                findings.append(Finding.skipped(resource, reason))
+                continue
+            problems = combine(system.wrong(resource), system.remedy)
+            [problem] = problems or [Problem("no problems found", remedy=system.remedy)]
             findings.append(
-                RuleResult(
-                    subject(resource),
-                    ok=None if reason else not problems,
-                    seen=str(problem),
+                Finding.that(
+                    not problems,
+                    resource,
+                    str(problem),
                     rule=system.rule,
                     remedy=problem.remedy,
                     code=problem.code,
@@ -71,7 +74,7 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
             )
     if not findings:
         raise NotEvaluated(f"there is no {' and no '.join(system.kind for system in installed)}")
-    report(judge, findings)
+    judge.add(findings)
 
 
 def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem], summary: str) -> None:

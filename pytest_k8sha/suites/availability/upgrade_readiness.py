@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.whatif.upgrade import node_labels, skew, versions, volume_types
 from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
@@ -63,10 +62,10 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
         kinds = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
         served = [removal for removal in removals if (removal.api_version, removal.kind) in kinds]
         metrics, reason = _metrics(cluster)
-    report(judge, api_usage.in_objects(upgrade, served))
+    judge.add(api_usage.in_objects(upgrade, served))
     if metrics:
         preferred = {(kind.api_version, kind.plural) for kind in cluster.client.discovery.preferred}
-        report(judge, api_usage.in_requests(upgrade, metrics, preferred))
+        judge.add(api_usage.in_requests(upgrade, metrics, preferred))
     else:
         record = judge.unsure if served else judge.skip
         record(api_usage.METRIC, f"clients that only read are not checked: {reason}")
@@ -89,7 +88,7 @@ def _metrics(cluster: Cluster) -> tuple[str, str]:
 )
 def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
-    report(judge, volume_types.removed(upgrade))
+    judge.add(volume_types.removed(upgrade))
 
 
 @_check(
@@ -99,7 +98,7 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     remedy="Upgrade the oldest components first, and the control plane one minor version at a time.",
 )
 def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
-    report(judge, skew.violations(upgrade))
+    judge.add(skew.violations(upgrade))
 
 
 @_check(
@@ -110,7 +109,7 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
 )
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
-    report(judge, node_labels.dependants(upgrade))
+    judge.add(node_labels.dependants(upgrade))
     if upgrade.snapshot["nodes"] and not upgrade.original_nodes:
         judge.skip("labels that were set by hand", "a copy does not show them all; check the source cluster too")
 

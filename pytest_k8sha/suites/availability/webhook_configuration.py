@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import webhook_outages, webhooks
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.model import RuleResult
-from pytest_k8sha.rules.workloads.results import report
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -35,24 +34,24 @@ if TYPE_CHECKING:
     controls=REDUNDANCY,
 )
 def check_webhooks(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    report(judge, results(cluster, namespaces))
+    judge.add(results(cluster, namespaces))
 
 
-def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[RuleResult]:
+def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Finding]:
     """Checks the webhooks of the selected namespaces, and names those that are skipped. A cycle may include webhooks
     of other namespaces."""
     chosen, all_webhooks = set(namespaces), list(webhooks.read_all(cluster))
     for _, configuration, webhook in webhooks.configured(cluster) if not chosen else ():
         if not (webhook.get("clientConfig") or {}).get("service"):
             name = f"webhook {configuration}/{webhook['name']}"
-            yield RuleResult(name, None, "it is called by URL, so its server is not known")
+            yield Finding.skipped(name, "it is called by URL, so its server is not known")
     for hook in all_webhooks:
         if not chosen and not webhooks.is_selected(hook, chosen):
-            yield RuleResult(str(hook), None, "the cluster's provider manages it; --namespace selects it")
+            yield Finding.skipped(hook, "the cluster's provider manages it; --namespace selects it")
     selected = webhooks.read(cluster, chosen)
     for hook in selected:
         for result in webhooks.judged([hook]):
-            blocks_own_pods = result.ok is False and result.code == "blocks-own-pods"
+            blocks_own_pods = result.is_failed and result.code == "blocks-own-pods"
             yield replace(result, fix=_exclude_own_namespace(cluster, hook)) if blocks_own_pods else result
     for hook in selected:
         if hook.fails and hook.webhook.get("rules") and not hook.has_selector:
@@ -63,12 +62,12 @@ def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[RuleRe
     except ApiError as error:
         nodes = []
         if any(hook.fails and hook.catches("", "nodes", verb) for hook in selected for verb in ("CREATE", "UPDATE")):
-            yield RuleResult("webhooks for nodes", None, f"cannot list nodes: {error}", open=True)
+            yield Finding.inconclusive("webhooks for nodes", f"cannot list nodes: {error}")
     state = webhook_outages.ClusterState(all_webhooks, namespaces_by_name, cluster.snapshot.list("v1", "Pod"), nodes)
     yield from webhook_outages.problems(selected, state)
 
 
-def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[RuleResult]:
+def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
     """Checks a Service without a selector, which still needs a ready endpoint."""
     spec, meta = hook.service["spec"], hook.service["metadata"]
     if not spec or spec.get("type") == "ExternalName":
@@ -80,10 +79,9 @@ def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[RuleResult]:
         for endpoint in endpoint_slice.get("endpoints") or []
     ]
     if not any((endpoint.get("conditions") or {}).get("ready", True) for endpoint in endpoints):
-        yield RuleResult(
-            str(hook),
-            ok=False,
-            seen="its Service has no selector and no ready endpoint, so every request that it matches is rejected",
+        yield Finding.failed(
+            hook,
+            "its Service has no selector and no ready endpoint, so every request that it matches is rejected",
             rule=webhooks.RULE,
             remedy="give the Service a selector for the webhook's pods, or an EndpointSlice",
             code="no-ready-endpoints",
@@ -100,7 +98,7 @@ def _exclude_own_namespace(cluster: Cluster, hook: Hook) -> Fix | None:
     exclusion = {"key": webhooks.NAME_LABEL, "operator": "NotIn", "values": [namespace]}
     fields = {"namespaceSelector": {**selector, "matchExpressions": [*selector.get("matchExpressions", []), exclusion]}}
     patched = webhooks.judged([replace(hook, webhook={**hook.webhook, **fields})])
-    if any(result.code == "blocks-own-pods" and not result.ok for result in patched):
+    if any(result.code == "blocks-own-pods" and not result.is_passed for result in patched):
         return None
     configurations = cluster.snapshot.list("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
     configuration = next(item for item in configurations if item["metadata"]["name"] == hook.configuration)

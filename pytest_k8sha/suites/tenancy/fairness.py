@@ -102,17 +102,17 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         sharing_tenants = sorted(users[flow.level.name] - {tenant.name})
         if flow.level.exempt:
             judge.bad(
-                str(persona),
+                persona,
                 seen=f"is handled by {flow}, which is exempt: these requests are never throttled",
                 code="priority-level-exempt",
                 namespace=tenant.namespace,
                 fix=separate(cluster, tenants, flow),
             )
         elif not sharing_tenants:
-            judge.ok(str(persona), f"{flow}; no other tenant uses the level")
+            judge.ok(persona, f"{flow}; no other tenant uses the level")
         elif flow.by and flow.level.queues > 1:
             judge.ok(
-                str(persona),
+                persona,
                 f"{flow}; the level is shared with {', '.join(sharing_tenants)}, distinguished {flow.by} in "
                 f"{flow.level.queues} queues",
             )
@@ -123,7 +123,7 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
                 else "the flow schema has no distinguisherMethod"
             )
             judge.bad(
-                str(persona),
+                persona,
                 seen=f"{flow}; the level is shared with {', '.join(sharing_tenants)}, and {why}",
                 code="priority-level-shared",
                 namespace=tenant.namespace,

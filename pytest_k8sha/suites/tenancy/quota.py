@@ -23,7 +23,6 @@ from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES, Quota, left, quotas
 from pytest_k8sha.rules.tenancy.writers import each_namespace
-from pytest_k8sha.rules.workloads.model import report
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import DRY, reviews_work
 from pytest_k8sha.suites.tenancy.forbidden_requests import forbid_rights, pod_creation, positive_control
@@ -73,8 +72,8 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         for namespace in tenant.namespaces:
             remedies = QuotaRemedies.read(cluster, namespace)
             results = [*resource_limits.bounded(namespace, quotas(cluster, namespace), remedies)]
-            fixes = {} if all(result.ok for result in results) else add_counts(cluster, tenant, namespace)
-            report(judge, (replace(result, namespace=namespace, fix=fixes.get(result.code)) for result in results))
+            fixes = {} if all(result.is_passed for result in results) else add_counts(cluster, tenant, namespace)
+            judge.add(replace(result, namespace=namespace, fix=fixes.get(result.code)) for result in results)
 
 
 @check(

@@ -12,7 +12,8 @@ from pytest_k8sha.clusters.providers.twin.provider import about
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.suites.twin.allowed_checks import ACCEPTANCE, ADMISSION, AUTHORIZATION, ON_SOURCE, POD_SECURITY
 from pytest_k8sha.suites.twin.request_log import RequestLog, Write
 from pytest_k8sha.suites.twin.source_admission import SourceAdmission

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
 from pytest_k8sha.rules.workloads.objects import age, value_at
-from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ def update_parameters(workload: Workload) -> tuple[str, Object]:
     return "spec.strategy.canary", {name: value for name, value in values.items() if isinstance(value, int | str)}
 
 
-def _check_paused(workload: Workload) -> RuleResult:
+def _check_paused(workload: Workload) -> Finding:
     """A Rollout also pauses at the steps of its strategy, which is a finding only after `LONG_PAUSE`."""
     status = workload.obj.get("status") or {}
     pauses = [age(pause["startTime"]) for pause in status.get("pauseConditions") or []]
@@ -71,14 +71,16 @@ def _check_paused(workload: Workload) -> RuleResult:
     )
     paused = between and (bool(workload.spec.get("paused")) or max(pauses, default=0) > LONG_PAUSE)
     if pauses and not paused:
-        return RuleResult(str(workload), None, "it is waiting at a step of its strategy")
-    return RuleResult(
-        str(workload),
-        ok=not paused,
-        seen="it is paused between two versions" if paused else "it is not paused between two versions",
+        return Finding.skipped(workload, "it is waiting at a step of its strategy")
+    return Finding.that(
+        not paused,
+        workload,
+        "it is paused between two versions" if paused else "it is not paused between two versions",
         rule="a rollout that has started runs to completion",
-        remedy=f"review the new version; then promote or abort it: "
-        f"`{commands.command('kubectl argo rollouts -n {} promote {}', workload.namespace, workload.name)}`",
+        remedy=(
+            f"review the new version; then promote or abort it: "
+            f"`{commands.command('kubectl argo rollouts -n {} promote {}', workload.namespace, workload.name)}`"
+        ),
         field="spec.paused",
         code="rollout-paused",
     )

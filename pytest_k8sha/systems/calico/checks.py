@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, name_of, value_at
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
-from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.calico import manifest_rules, policy_rules, pool_rules
@@ -49,43 +50,41 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
             judge_object(judge, deployment, scope, manifest_rules.typha_mistakes)
 
 
-def agent_status(pod: Object) -> RuleResult:
+def agent_status(pod: Object) -> Finding:
     name, ready = f"pod {pod['metadata']['namespace']}/{name_of(pod)}", is_ready(pod)
     observation = f"its agent, {name}, is {'ready' if ready else 'not ready'}"
     remedy = f"read the events of {name}: its readiness probe names the BGP peers that it does not reach"
-    return RuleResult(f"Node {pod['spec']['nodeName']}", ready, observation, remedy=remedy, code="agent-not-ready")
+    return Finding.that(ready, f"Node {pod['spec']['nodeName']}", observation, remedy=remedy, code="agent-not-ready")
 
 
-def operator_status(status: Object) -> RuleResult:
+def operator_status(status: Object) -> Finding:
     name, degraded, available = (
         f"TigeraStatus {name_of(status)}",
         condition(status, "Degraded"),
         condition(status, "Available"),
     )
     if degraded.get("status") == "True":
-        return RuleResult(
-            name, ok=False, seen=f"it is degraded: {redact_text(degraded.get('message', ''))}", code="degraded"
-        )
+        return Finding.failed(name, f"it is degraded: {redact_text(degraded.get('message', ''))}", code="degraded")
     if not available:
-        return RuleResult(name, None, "the operator has not reported its status", open=True)
+        return Finding.inconclusive(name, "the operator has not reported its status")
     if available.get("status") != "True" and condition(status, "Progressing").get("status") == "True":
-        return RuleResult(name, None, "the operator is rolling it out")
+        return Finding.skipped(name, "the operator is rolling it out")
     is_available = available.get("status") == "True"
-    return RuleResult(name, is_available, f"it is {'' if is_available else 'not '}available", code="unavailable")
+    return Finding.that(is_available, name, f"it is {'' if is_available else 'not '}available", code="unavailable")
 
 
-def bgp_status(status: Object) -> RuleResult:
+def bgp_status(status: Object) -> Finding:
     name, bgp = f"CalicoNodeStatus {name_of(status)}", value_at(status, "status.bgp")
     if "BGP" not in (value_at(status, "spec.classes") or ()):
-        return RuleResult(name, None, "it does not ask for the class BGP")
+        return Finding.skipped(name, "it does not ask for the class BGP")
     if not bgp:
-        return RuleResult(name, None, "the agent has not reported its sessions", open=True)
+        return Finding.inconclusive(name, "the agent has not reported its sessions")
     peers = [*(bgp.get("peersV4") or ()), *(bgp.get("peersV6") or ())]
     down = [f"{peer.get('peerIP')} ({peer.get('state')})" for peer in peers if peer.get("state") != "Established"]
     observation = f"{len(peers) - len(down)} of {len(peers)} BGP sessions are established"
     observation += f"; not with {', '.join(down[:3])}" if down else ""
     remedy = "check the AS numbers of both ends, and that port 179 is open between them"
-    return RuleResult(name, not down, observation, remedy=remedy, code="bgp-session-down")
+    return Finding.that(not down, name, observation, remedy=remedy, code="bgp-session-down")
 
 
 @check(
@@ -107,7 +106,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
         *map(bgp_status, of_kind(scope, "CalicoNodeStatus")),
     ]
     require(results, "pod of calico-node, TigeraStatus or CalicoNodeStatus")
-    report(judge, results)
+    judge.add(results)
 
 
 @check(

@@ -9,7 +9,7 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.rules.address_ranges import cluster_reader
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
-from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules, settings, workload_rules
@@ -135,7 +135,7 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
             if (other := cluster_mesh.member_of(read)) is None:
                 continue
             if name in declared or other.name in local.peers or local.name in other.peers:
-                report(judge, [cluster_mesh.compare_identities(local, other, name)])
+                judge.add([cluster_mesh.compare_identities(local, other, name)])
                 services[name], unseen = read("", "Service"), unseen - {other.name}
             else:
                 reason = "not known to be connected; if it is, list both under `networks` in the federation plan"
@@ -146,7 +146,7 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
     if not (services or judge.findings):
         raise NotEvaluated("no other cluster of the run has a cluster-id")
     for service in filter(cluster_mesh.is_global, cluster.resource("v1", "Service").list() if services else ()):
-        report(judge, [cluster_mesh.compare_service(service, services, complete=is_complete and not unseen)])
+        judge.add([cluster_mesh.compare_service(service, services, complete=is_complete and not unseen)])
 
 
 CHECKS = [check_settings, check_nodes, check_policies, check_global_services, check_mesh]

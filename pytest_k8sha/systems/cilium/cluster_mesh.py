@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
-from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
 
 if TYPE_CHECKING:
@@ -96,7 +96,7 @@ def member_of(read: Reader) -> Member | None:
     )
 
 
-def compare_identities(local: Member, other: Member, cluster: str) -> RuleResult:
+def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     """``cluster`` is the name of ``other`` in the run."""
     name, remedy = (
         f"identity, compared with cluster {cluster}",
@@ -108,16 +108,14 @@ def compare_identities(local: Member, other: Member, cluster: str) -> RuleResult
     ):
         if is_equal:
             observation = f"both clusters have the {attribute} {local.id if attribute == 'ID' else local.name}"
-            return RuleResult(name, ok=False, seen=observation, remedy=remedy, code=code)
+            return Finding.failed(name, observation, remedy=remedy, code=code)
     if local.limit != other.limit:
         observation = f"max-connected-clusters is {local.limit} here and {other.limit} there, so they do not connect"
-        return RuleResult(
-            name, ok=False, seen=observation, remedy="rebuild one cluster with the same value", code="limits-differ"
-        )
-    return RuleResult(name, ok=True, seen=f"{local.name} has the ID {local.id}, and {other.name} has {other.id}")
+        return Finding.failed(name, observation, remedy="rebuild one cluster with the same value", code="limits-differ")
+    return Finding.passed(name, f"{local.name} has the ID {local.id}, and {other.name} has {other.id}")
 
 
-def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool) -> RuleResult:
+def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool) -> Finding:
     """``remote`` has the Services of each connected cluster, and is ``complete`` if the mesh has no other clusters."""
     name = subject(service)
     twins = {
@@ -129,17 +127,15 @@ def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, 
             observation = (
                 f"cluster {cluster} has no port named {', '.join(missing)}, so its pods get no requests for it"
             )
-            return RuleResult(
-                name, ok=False, seen=observation, remedy="give the ports the same names", code="ports-differ"
-            )
+            return Finding.failed(name, observation, remedy="give the ports the same names", code="ports-differ")
     needs_remote = annotation(service, AFFINITY) in {"local", "remote"} or annotation(service, SHARED) == "false"
     if sharing or (twins and not needs_remote):
-        return RuleResult(name, ok=True, seen=f"it is global in {', '.join(twins)} too")
+        return Finding.passed(name, f"it is global in {', '.join(twins)} too")
     if not complete:
-        return RuleResult(name, None, "no cluster of this run shares it, but the mesh has others")
+        return Finding.skipped(name, "no cluster of this run shares it, but the mesh has others")
     observation = "no connected cluster shares a global Service of this name, so requests cannot move there"
     remedy = f'create the Service in the same namespace there, with {GLOBAL}: "true" and without {SHARED}: "false"'
-    return RuleResult(name, ok=False, seen=observation, remedy=remedy, code="not-shared")
+    return Finding.failed(name, observation, remedy=remedy, code="not-shared")
 
 
 def _port_names(service: Object) -> set[str]:

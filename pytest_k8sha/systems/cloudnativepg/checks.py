@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.model import RuleResult, age, report, subject
+from pytest_k8sha.rules.workloads.model import age, subject
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
@@ -72,40 +73,40 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
         schedules, backups = by_database("ScheduledBackup"), by_database("Backup")
     except ApiError as error:
         for (database,) in databases.values():
-            report(judge, _archiving(database))
+            judge.add(_archiving(database))
             judge.unsure(subject(database), f"cannot list its Backups and ScheduledBackups: {error}")
         schedules = {}
     else:
         for key, (database,) in databases.items():
-            report(judge, results(database, schedules.get(key, []), backups.get(key, [])))
+            judge.add(results(database, schedules.get(key, []), backups.get(key, [])))
     if not databases and not schedules:
         raise NotEvaluated("there is no CloudNativePG Cluster")
     for namespace, name in sorted(schedules.keys() - databases.keys()):
         for schedule in schedules[namespace, name]:
             if not schedule["spec"].get("suspend"):
                 remedy = "correct spec.cluster.name, or delete the ScheduledBackup"
-                report(judge, [_failed(schedule, "missing-cluster", f"its Cluster {name} does not exist", remedy)])
+                judge.add([_failed(schedule, "missing-cluster", f"its Cluster {name} does not exist", remedy)])
 
 
-def results(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> list[RuleResult]:
+def results(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> list[Finding]:
     """Returns the findings for one Cluster, given its ScheduledBackups and Backups."""
     if (database["metadata"].get("annotations") or {}).get(HIBERNATION) == "on":
-        return [RuleResult(subject(database), None, "it is hibernated")]
+        return [Finding.skipped(database, "it is hibernated")]
     problems = [*_archiving(database), *_last_attempt(database, backups)]
     last = _last_success(database, backups)
     if not (schedules or last or _methods(database)):
         reason = "CloudNativePG is not configured to back it up; backups by other tools are not seen here"
-        return problems or [RuleResult(subject(database), None, reason)]
+        return problems or [Finding.skipped(database, reason)]
     problems += _schedules(database, schedules, backups)
     if problems:
         return problems
     if not last:
-        return [RuleResult(subject(database), None, "it has no backup yet, and the first is not overdue", open=True)]
-    return [RuleResult(subject(database), ok=True, seen=f"its last successful backup is from {last}", rule=RULE)]
+        return [Finding.inconclusive(database, "it has no backup yet, and the first is not overdue")]
+    return [Finding.passed(database, f"its last successful backup is from {last}", rule=RULE)]
 
 
-def _failed(obj: Object, code: str, message: str, remedy: str, fix: Fix | None = None) -> RuleResult:
-    return RuleResult(subject(obj), ok=False, seen=message, rule=RULE, remedy=remedy, code=code, fix=fix)
+def _failed(obj: Object, code: str, message: str, remedy: str, fix: Fix | None = None) -> Finding:
+    return Finding.failed(obj, message, rule=RULE, remedy=remedy, code=code, fix=fix)
 
 
 def _status(obj: Object) -> Object:
@@ -130,7 +131,7 @@ def _plugins(database: Object) -> list[Object]:
     return [plugin for plugin in database["spec"].get("plugins") or [] if plugin.get("enabled", True)]
 
 
-def _archiving(database: Object) -> Iterator[RuleResult]:
+def _archiving(database: Object) -> Iterator[Finding]:
     condition = _condition(database, ARCHIVING)
     if condition.get("status") == "False":
         message = f"WAL archiving fails ({ARCHIVING} is False): {redact_text(condition.get('message')) or 'no message'}"
@@ -141,7 +142,7 @@ def _archiving(database: Object) -> Iterator[RuleResult]:
         yield _failed(database, "wal-archiving-fails", message, remedy)
 
 
-def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[RuleResult]:
+def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[Finding]:
     """Yields a failure if a backup has failed since the last successful one."""
     failures = [
         (
@@ -184,7 +185,7 @@ def _last_success(database: Object, backups: Sequence[Object], method: str = "")
     return str(max(times))
 
 
-def _schedules(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> Iterator[RuleResult]:
+def _schedules(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> Iterator[Finding]:
     active = [schedule for schedule in schedules if not schedule["spec"].get("suspend")]
     if schedules and not active:
         names = ", ".join(schedule["metadata"]["name"] for schedule in schedules)
@@ -210,7 +211,7 @@ def _resume(database: Object, schedules: Sequence[Object], backups: Sequence[Obj
     return Fix(summary, (changes.patch(schedule, {"spec": {"suspend": False}}, "merge"),))
 
 
-def _schedule(database: Object, schedule: Object, last: str, backups: Sequence[Object]) -> Iterator[RuleResult]:
+def _schedule(database: Object, schedule: Object, last: str, backups: Sequence[Object]) -> Iterator[Finding]:
     name, method, expression = schedule["metadata"]["name"], _method(schedule), schedule["spec"]["schedule"]
     if not (_plugins(database) if method == "plugin" else method in _methods(database)):
         message = f"ScheduledBackup {name} uses the method {method}, which the Cluster is not configured for"

@@ -5,8 +5,9 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_affinity, node_roles
-from pytest_k8sha.rules.workloads.model import HOST, RuleResult
+from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth, NodeAutoscaler
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
@@ -64,10 +65,10 @@ class ClusterAutoscaler(NodeAutoscaler):
             possibly=True,
         )
 
-    def workload_blockers(self, workload: Workload) -> Iterator[RuleResult]:
+    def workload_blockers(self, workload: Workload) -> Iterator[Finding]:
         if self.annotated_pods(workload, SAFE_TO_EVICT, "false"):
             reason = f"{SAFE_TO_EVICT}=false blocks a scale-down of its nodes, but not other drains"
-            yield RuleResult(f"{workload} in a scale-down", None, reason)
+            yield Finding.skipped(f"{workload} in a scale-down", reason)
 
 
 NODE_AUTOSCALERS = [ClusterAutoscaler]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import RuleResult, report
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.etcd import judge_voters, look
 
@@ -46,10 +46,10 @@ def answered(looks: list[Look]) -> bool:
 def check_members(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
-        report(judge, judge_members(members))
+        judge.add(judge_members(members))
 
 
-def judge_members(looks: list[Look]) -> Iterator[RuleResult]:
+def judge_members(looks: list[Look]) -> Iterator[Finding]:
     """Checks that each member responds, serves a quorum read, votes, and agrees on the leader and the member list."""
     rule = "each member of etcd answers, votes, and reports the same leader and the same members as the others"
     leaders = {reply.status.leader for reply in looks if reply.status}
@@ -67,10 +67,10 @@ def judge_members(looks: list[Look]) -> Iterator[RuleResult]:
                 )
             if len(lists) > 1:
                 problems.append(f"its member list differs: {', '.join(m.name or m.id for m in reply.members)}")
-        yield RuleResult(
-            str(reply),
-            ok=not problems,
-            seen="; ".join(problems) or _describe(reply),
+        yield Finding.that(
+            not problems,
+            reply,
+            "; ".join(problems) or _describe(reply),
             rule=rule,
             remedy="read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`",
             code="member-unreachable" if reply.problem else "member-unhealthy",
@@ -83,10 +83,9 @@ def judge_members(looks: list[Look]) -> Iterator[RuleResult]:
                 if not member.name
                 else f"there is no answer at {', '.join(member.client_urls) or 'it'}"
             )
-            yield RuleResult(
+            yield Finding.failed(
                 f"etcd member {member.name or member.id}",
-                ok=False,
-                seen=f"it is in the list of members{' as a learner' if member.learner else ''}, and {reason}",
+                f"it is in the list of members{' as a learner' if member.learner else ''}, and {reason}",
                 rule=rule,
                 remedy=(
                     "start it; if it is lost permanently, take a snapshot and run "
@@ -119,7 +118,7 @@ def _describe(reply: Look) -> str:
 def check_voters(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
     if judge.control(any(member.members for member in members), "a member of etcd returns the member list"):
-        report(judge, judge_voters(members))
+        judge.add(judge_voters(members))
 
 
 @check(
@@ -141,16 +140,16 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
 def check_space(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
-        report(judge, judge_space(members))
+        judge.add(judge_space(members))
 
 
-def judge_space(looks: list[Look]) -> Iterator[RuleResult]:
+def judge_space(looks: list[Look]) -> Iterator[Finding]:
     """Checks that no alarm is raised and that each store is below `NEARLY_FULL` of its quota (2 GiB by default)."""
     active_alarms = {(member, alarm) for reply in looks for member, alarm in reply.alarms or ()}
     alarms_known = any(reply.alarms is not None for reply in looks)
     for reply in looks:
         if reply.status is None:
-            yield RuleResult(str(reply), None, f"it does not answer (see AVL-ETC-001): {reply.problem}")
+            yield Finding.skipped(reply, f"it does not answer (see AVL-ETC-001): {reply.problem}")
             continue
         status = reply.status
         quota = status.quota or 2 * 2**30
@@ -163,14 +162,12 @@ def judge_space(looks: list[Look]) -> Iterator[RuleResult]:
         if share >= NEARLY_FULL:
             problems.append(f"{usage}: above {NEARLY_FULL:.0%}")
         if not (problems or alarms_known):
-            yield RuleResult(
-                str(reply), None, f"{usage}; no member reports whether an alarm is raised: {reply.problem}", open=True
-            )
+            yield Finding.inconclusive(reply, f"{usage}; no member reports whether an alarm is raised: {reply.problem}")
             continue
-        yield RuleResult(
-            str(reply),
-            ok=not problems,
-            seen="; ".join(problems) or usage,
+        yield Finding.that(
+            not problems,
+            reply,
+            "; ".join(problems) or usage,
             rule=f"no alarm is raised and less than {NEARLY_FULL:.0%} of the quota is used",
             remedy=(
                 "take a snapshot; run etcdctl compact REVISION, then etcdctl defrag on one member at a time (it "

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -183,13 +184,13 @@ class GatewayObjects:
                 obj for namespace, by_name in index.items() if self._selected(namespace) for obj in by_name.values()
             )
 
-    def unreadable(self, *kinds: str) -> Iterator[RuleResult]:
+    def unreadable(self, *kinds: str) -> Iterator[Finding]:
         """An inconclusive result for each of these kinds that cannot be listed."""
         for kind in kinds:
             try:
                 self.index(GROUP, kind)
             except Inconclusive as error:
-                yield RuleResult(f"kind {kind}.{GROUP}", None, error.problem, open=True)
+                yield Finding.inconclusive(f"kind {kind}.{GROUP}", error.problem)
 
     def is_granted(self, source: Object, target: Reference) -> bool:
         """Whether ``source`` may refer to ``target``: in its own namespace, or by a ReferenceGrant in the target's."""
@@ -294,9 +295,9 @@ def _selector(selector: Object) -> Object:
     return {"matchLabels": labels, "matchExpressions": expressions}
 
 
-def skipped_routes(gateways: GatewayObjects, reason: str) -> Iterator[RuleResult]:
+def skipped_routes(gateways: GatewayObjects, reason: str) -> Iterator[Finding]:
     """Names each route as skipped, for a check that supports only Ingresses."""
     for result in gateways.unreadable(*ROUTES):
-        yield RuleResult(result.subject, None, f"{reason}; {result.seen}")
+        yield Finding.skipped(result.subject, f"{reason}; {result.seen}")
     for route in gateways.selected(*ROUTES):
-        yield RuleResult(subject(route), None, reason)
+        yield Finding.skipped(route, reason)

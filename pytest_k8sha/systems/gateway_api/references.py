@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.systems.gateway_api.objects import (
     GROUP,
     PARENTS,
@@ -47,18 +48,16 @@ class _Findings:
 
     obj: Object
 
-    def failed(self, code: str, observation: str, remedy: str, field: str) -> RuleResult:
-        return RuleResult(
-            subject(self.obj), ok=False, seen=observation, rule=RULE, remedy=remedy, field=field, code=code
-        )
+    def failed(self, code: str, observation: str, remedy: str, field: str) -> Finding:
+        return Finding.failed(self.obj, observation, rule=RULE, remedy=remedy, field=field, code=code)
 
-    def skipped(self, part: object, reason: str) -> RuleResult:
-        return RuleResult(f"{subject(self.obj)} ({part})", None, reason)
+    def skipped(self, part: object, reason: str) -> Finding:
+        return Finding.skipped(f"{subject(self.obj)} ({part})", reason)
 
-    def unknown(self, reason: str) -> RuleResult:
-        return RuleResult(subject(self.obj), None, reason, open=True)
+    def unknown(self, reason: str) -> Finding:
+        return Finding.inconclusive(self.obj, reason)
 
-    def missing_grant(self, target: Reference, field: str) -> RuleResult:
+    def missing_grant(self, target: Reference, field: str) -> Finding:
         kind, namespace = self.obj["kind"], namespace_of(self.obj)
         return self.failed(
             f"missing-reference-grant:{target.namespace}/{target.name}",
@@ -69,17 +68,17 @@ class _Findings:
             field,
         )
 
-    def conclude(self, results: Iterable[RuleResult], passed: str) -> Iterator[RuleResult]:
+    def conclude(self, results: Iterable[Finding], passed: str) -> Iterator[Finding]:
         """The distinct results, and a passing one unless one of them has failed or is inconclusive."""
-        distinct: dict[tuple[str, str], RuleResult] = {}
+        distinct: dict[tuple[str, str], Finding] = {}
         for result in results:
             distinct.setdefault((result.subject, result.code or result.seen), result)
         yield from distinct.values()
-        if not any(result.ok is False or result.open for result in distinct.values()):
-            yield RuleResult(subject(self.obj), ok=True, seen=passed, rule=RULE)
+        if not any(result.is_failed or result.is_inconclusive for result in distinct.values()):
+            yield Finding.passed(self.obj, passed, rule=RULE)
 
 
-def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[RuleResult]:
+def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Finding]:
     """Checks the selected routes and Gateways, and the listeners that the routes attach to.
 
     Without ``live`` the objects are manifests: their status and GatewayClass are not checked.
@@ -96,12 +95,12 @@ def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[RuleR
         yield from _Findings(parent).conclude(_gateway(gateways, parent, group, live=live), f"listeners: {names}")
 
 
-def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[RuleResult]:
+def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[Finding]:
     parents, backends = list(_parents(gateways, route)), list(_backends(gateways, route))
     results = [*parents, *backends]
     # A condition that only repeats one of these findings is not reported again.
     explained = {
-        name for name, group in (("Accepted", parents), ("ResolvedRefs", backends)) if any(r.ok is False for r in group)
+        name for name, group in (("Accepted", parents), ("ResolvedRefs", backends)) if any(r.is_failed for r in group)
     }
     current = [_parent_key(ref, route) for ref in mappings(mapping(route, "spec"), "parentRefs")]
     statuses = mappings(mapping(route, "status"), "parents") if live else []
@@ -119,7 +118,7 @@ def _parent_key(ref: Object, route: Object) -> tuple[Reference, object]:
     return Reference.of(ref, route, GROUP, "Gateway"), ref.get("sectionName")
 
 
-def _parents(gateways: GatewayObjects, route: Object) -> Iterator[RuleResult]:
+def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
     findings, refs = _Findings(route), mappings(mapping(route, "spec"), "parentRefs")
     if not refs:
         yield findings.skipped("parents", "it has no parentRefs; it may be delegated to, or use a default Gateway")
@@ -154,7 +153,7 @@ def _parents(gateways: GatewayObjects, route: Object) -> Iterator[RuleResult]:
 
 def _not_attached(
     findings: _Findings, target: Reference, ref: Object, refusals: dict[Listener, str], field: str
-) -> RuleResult:
+) -> Finding:
     criteria = " and ".join(f"{key} {ref[key]}" for key in ("sectionName", "port") if key in ref)
     location = "/".join(str(part) for part in (target.namespace, target.name, ref.get("sectionName")) if part)
     if not refusals:
@@ -182,7 +181,7 @@ def _backend_refs(route: Object) -> Iterator[tuple[str, Object]]:
                     yield f"{path}.filters[{index}].requestMirror.backendRef", mirror
 
 
-def _backends(gateways: GatewayObjects, route: Object) -> Iterator[RuleResult]:
+def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
     findings, parents = _Findings(route), mappings(mapping(route, "spec"), "parentRefs")
     # In a mesh, where the parent is a Service, a backend in another namespace needs no ReferenceGrant.
     mesh = bool(parents) and all(ref.get("kind", "Gateway") not in PARENTS for ref in parents)
@@ -205,7 +204,7 @@ def _backends(gateways: GatewayObjects, route: Object) -> Iterator[RuleResult]:
             yield findings.unknown(error.problem)
 
 
-def _port(findings: _Findings, service: Object, port: object, field: str) -> Iterator[RuleResult]:
+def _port(findings: _Findings, service: Object, port: object, field: str) -> Iterator[Finding]:
     spec, protocol = mapping(service, "spec"), "UDP" if findings.obj["kind"] == "UDPRoute" else "TCP"
     ports = [p.get("port") for p in mappings(spec, "ports") if p.get("protocol", "TCP") == protocol]
     placeholder = isinstance(port, str) and "$" in port
@@ -220,9 +219,7 @@ def _port(findings: _Findings, service: Object, port: object, field: str) -> Ite
     )
 
 
-def _gateway(
-    gateways: GatewayObjects, parent: Object, listeners: list[Listener], *, live: bool
-) -> Iterator[RuleResult]:
+def _gateway(gateways: GatewayObjects, parent: Object, listeners: list[Listener], *, live: bool) -> Iterator[Finding]:
     findings = _Findings(parent)
     try:
         if parent["kind"] == "ListenerSet":
@@ -246,7 +243,7 @@ def _gateway(
             yield from _conditions(parent, listener.status, f"listener {listener.name}", ignored)
 
 
-def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[RuleResult]:
+def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Finding]:
     findings, gateway = _Findings(listener_set), gateways.gateway_of(listener_set)
     if gateway is None:
         remedy = "correct the name and namespace in spec.parentRef"
@@ -259,7 +256,7 @@ def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Ru
         yield findings.failed("listener-set-not-allowed", observation, remedy, "spec.parentRef")
 
 
-def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[RuleResult]:
+def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Finding]:
     findings, name = _Findings(gateway), gateway["spec"].get("gatewayClassName")
     classes = gateways.index(GROUP, "GatewayClass").get("", {})
     conditions = mappings(mapping(gateway, "status"), "conditions")
@@ -273,7 +270,7 @@ def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[RuleRe
     yield findings.failed("missing-gateway-class", observation, remedy, "spec.gatewayClassName")
 
 
-def _conditions(obj: Object, status: Object, part: str, ignored: set[str]) -> Iterator[RuleResult]:
+def _conditions(obj: Object, status: Object, part: str, ignored: set[str]) -> Iterator[Finding]:
     """The conditions that report a problem. ``part`` is the parent or listener that ``status`` is about."""
     findings, generation = _Findings(obj), obj["metadata"].get("generation", 0)
     for condition in mappings(status, "conditions"):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.workloads.model import subject
@@ -12,11 +11,11 @@ from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.workloads.model import RuleResult
 
 
-def _lint_references(applied: ManifestSet) -> Iterator[RuleResult]:
+def _lint_references(applied: ManifestSet) -> Iterator[Finding]:
     """An object counts as missing only if the manifests have others of its kind in its namespace. A ReferenceGrant
     also counts as missing if they have the Services or Secrets that it would belong to."""
     present = {
@@ -38,7 +37,7 @@ def _lint_references(applied: ManifestSet) -> Iterator[RuleResult]:
         guessed = result.subject in without_namespace and applied.namespace == "default"
         if guessed and result.code.startswith(references.ACROSS_NAMESPACES) and "namespace" in result.seen:
             reason = f"{result.seen}, unless it is applied to another namespace (--namespace)"
-            yield replace(result, ok=None, seen=reason, open=True)
+            yield result.as_inconclusive(reason)
         else:
             yield result
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.suites.availability.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
@@ -30,17 +30,17 @@ def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) ->
         yield TlsHost(str(listener), namespace, host, names, address, objects.GROUP, port, problem)
 
 
-def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost | RuleResult]:
+def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost | Finding]:
     gateways = gateway_objects(cluster, namespaces)
     yield from gateways.unreadable(*objects.PARENTS, *objects.HOSTNAME_ROUTES)
     for listener in gateways.routes_by_listener:
         if listener.passthrough:
-            yield RuleResult(str(listener), None, "it passes TLS through; the backend has the certificate")
+            yield Finding.skipped(listener, "it passes TLS through; the backend has the certificate")
         elif listener.spec["protocol"] in {"HTTPS", "TLS"}:
             try:
                 yield from of_listener(gateways, listener)
             except Inconclusive as error:
-                yield RuleResult(str(listener), None, error.problem, open=True)
+                yield Finding.inconclusive(listener, error.problem)
 
 
 TLS_HOST_FINDERS = [_tls_hosts]

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule, resource_check
-from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP
 from pytest_k8sha.systems.hnc.namespace_managers import DEPTH_SUFFIX
@@ -93,7 +93,7 @@ def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
     ]
     require(objects, "HierarchyConfiguration")
     for rule, obj in objects:
-        report(judge, rule.evaluate(obj))
+        judge.add(rule.evaluate(obj))
 
 
 def hierarchy_problems(hierarchy: Object, labels: Mapping[str, Mapping[str, str]]) -> Iterator[Problem]:

@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.safety.redact import MASK
 from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, IngressController, controller_of
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
+from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -86,7 +87,7 @@ def _read_config_map(cluster: Cluster, config_map: str) -> Mapping[str, str] | N
     return (settings or {}).get("data") or {}
 
 
-def _check_retries(ingress: Object, controllers: Controllers) -> RuleResult | None:
+def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     """By default ingress-nginx makes three attempts after an error or a time-out, and never repeats a non-idempotent
     request that was sent."""
     nginx: Nginx | None = controllers.nginx.get(controller_of(ingress, controllers.kinds))
@@ -94,7 +95,7 @@ def _check_retries(ingress: Object, controllers: Controllers) -> RuleResult | No
         return None
     annotations, config = ingress["metadata"].get("annotations") or {}, nginx.settings or {}
     if annotations.get(f"{nginx.prefix}/canary") == "true":
-        return RuleResult(subject(ingress), None, "a canary uses the settings of its main Ingress")
+        return Finding.skipped(ingress, "a canary uses the settings of its main Ingress")
 
     def setting(name: str, default: str) -> str:
         return str(annotations.get(f"{nginx.prefix}/{name}") or config.get(name) or default)
@@ -115,11 +116,11 @@ def _check_retries(ingress: Object, controllers: Controllers) -> RuleResult | No
         observation += (
             ", unless the controller's ConfigMap overrides this; that ConfigMap was not found or is not readable"
         )
-        return RuleResult(subject(ingress), None, observation, open=True)
-    return RuleResult(
-        subject(ingress),
-        ok=not remedy,
-        seen=observation,
+        return Finding.inconclusive(ingress, observation)
+    return Finding.that(
+        not remedy,
+        ingress,
+        observation,
         rule=RULE,
         remedy=remedy,
         field="metadata.annotations",

@@ -5,7 +5,8 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.model import HOST, RuleResult
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth, NodeAutoscaler
 from pytest_k8sha.systems.karpenter.node_pools import (
     DISRUPTED,
@@ -52,7 +53,7 @@ class Karpenter(NodeAutoscaler):
             return Growth(len(added), f"the NodePools do not list the values of {key} that they can use", possibly=True)
         return Growth(len(added), f"the NodePools allow too few other values of {key}")
 
-    def workload_blockers(self, workload: Workload) -> Iterator[RuleResult]:
+    def workload_blockers(self, workload: Workload) -> Iterator[Finding]:
         pool_names, pools = self._pool_names, self._pools
         protected = {
             pool_names.get(pod["spec"].get("nodeName"), "")
@@ -62,25 +63,28 @@ class Karpenter(NodeAutoscaler):
             name for name in sorted(protected & pools.keys()) if not pools[name].node_spec.get("terminationGracePeriod")
         ]
         if unlimited:
-            yield RuleResult(
-                str(workload),
-                ok=False,
-                seen=f"its pods have the annotation {DO_NOT_DISRUPT}, and {unlimited[0]} has no "
-                "terminationGracePeriod: Karpenter never finishes draining their nodes, although kubectl drain would",
+            yield Finding.failed(
+                workload,
+                (
+                    f"its pods have the annotation {DO_NOT_DISRUPT}, and {unlimited[0]} has no terminationGracePeriod: "
+                    "Karpenter never finishes draining their nodes, although kubectl drain would"
+                ),
                 rule="Karpenter can drain the nodes that it manages",
-                remedy="if the pods may be evicted, replace the annotation with a PodDisruptionBudget; otherwise move "
-                "them yourself before their nodes expire or drift",
+                remedy=(
+                    "if the pods may be evicted, replace the annotation with a PodDisruptionBudget; otherwise move "
+                    "them yourself before their nodes expire or drift"
+                ),
                 code="do-not-disrupt",
             )
         elif protected and self.autoscalers.forbidden:
             reason = f"its pods have the annotation {DO_NOT_DISRUPT}, and {self.autoscalers.forbidden}"
-            yield RuleResult(str(workload), None, reason, open=True)
+            yield Finding.inconclusive(workload, reason)
 
-    def group_blockers(self) -> Iterator[RuleResult]:
+    def group_blockers(self) -> Iterator[Finding]:
         reason = (
             "a disruption budget of 0 nodes keeps Karpenter from replacing drifted nodes, but does not block drains"
         )
-        return (RuleResult(name, None, reason) for name, pool in self._pools.items() if pool.blocks_disruption)
+        return (Finding.skipped(name, reason) for name, pool in self._pools.items() if pool.blocks_disruption)
 
     @cached_property
     def _pool_names(self) -> dict[str, str]:

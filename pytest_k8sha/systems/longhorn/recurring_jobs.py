@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import RuleResult, age, report, subject
+from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
@@ -80,11 +81,11 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
         result = _job_coverage(volume, backup_jobs, attaches=attaches)
         backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume, _labels(volume))]
         problems = []
-        if backups and (result.ok or result.open):
+        if backups and (result.is_passed or result.is_inconclusive):
             # The jobs skip a detached volume, whose data does not change: an old backup may be current.
-            problems = [*_target(volume, targets), *(_last_backup(volume, backups) if result.ok else ())]
+            problems = [*_target(volume, targets), *(_last_backup(volume, backups) if result.is_passed else ())]
             problems = problems or [*_failed_backup(volume, newest.get(volume["metadata"]["name"]))]
-        report(judge, problems or [result])
+        judge.add(problems or [result])
 
 
 def _list(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:
@@ -102,24 +103,25 @@ def _newest_by_volume(backups: Sequence[Object]) -> dict[str, Object]:
     return {labels_of(backup).get(BACKUP_VOLUME, ""): backup for backup in ended}
 
 
-def _failed_backup(volume: Object, backup: Object | None) -> Iterator[RuleResult]:
+def _failed_backup(volume: Object, backup: Object | None) -> Iterator[Finding]:
     if backup and backup["status"]["state"] == "Error":
         name = backup["metadata"]["name"]
-        yield RuleResult(
-            subject(volume),
-            ok=False,
-            seen=f"its newest Backup {name} failed: "
-            f"{redact_text(backup['status'].get('error', 'no reason is given'))[:200]}",
+        yield Finding.failed(
+            volume,
+            (
+                f"its newest Backup {name} failed: "
+                f"{redact_text(backup['status'].get('error', 'no reason is given'))[:200]}"
+            ),
             rule="the newest backup of a volume succeeded",
             remedy=f"resolve the error in the status of Backup {name}, and create a new backup",
             code="backup-failed",
         )
 
 
-def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[RuleResult]:
+def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[Finding]:
     """Yields a result if the BackupTarget of a volume is missing, not configured, unavailable or unreadable."""
     if isinstance(targets, K8shaError):
-        yield RuleResult(subject(volume), None, f"cannot list the kind BackupTarget: {targets}", open=True)
+        yield Finding.inconclusive(volume, f"cannot list the kind BackupTarget: {targets}")
         return
     name = volume["spec"].get("backupTargetName") or "default"
     by_name = {
@@ -132,17 +134,16 @@ def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[
     else:
         problem = "" if value_at(by_name[name], "status.available") else "is unavailable"
     if problem:
-        yield RuleResult(
-            subject(volume),
-            ok=False,
-            seen=f"its BackupTarget {name} {problem}, so its backups fail",
+        yield Finding.failed(
+            volume,
+            f"its BackupTarget {name} {problem}, so its backups fail",
             rule="the BackupTarget of a volume with a backup job is available",
             remedy=f"check the URL, the credentials and the conditions of BackupTarget {name}",
             code="backup-target-unavailable",
         )
 
 
-def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[RuleResult]:
+def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
     """Yields a result if a backup is overdue by the schedule of a job. A new volume or job has until its first run."""
     last = (volume.get("status") or {}).get("lastBackupAt")
     for job in jobs:
@@ -155,12 +156,11 @@ def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[RuleResult]
         limit = allowed_age(spec.get("cron", ""))
         if limit is None:
             message = f"the schedule {spec.get('cron')!r} of job {name} is invalid or never runs"
-            yield RuleResult(subject(volume), None, message, open=True)
+            yield Finding.inconclusive(volume, message)
         elif age(since) > limit:
-            yield RuleResult(
-                subject(volume),
-                ok=False,
-                seen=describe(last, f"job {name}", spec["cron"], limit),
+            yield Finding.failed(
+                volume,
+                describe(last, f"job {name}", spec["cron"], limit),
                 rule="the last backup of a volume is as recent as the schedule of its job implies",
                 remedy=f"read the logs of the pods of CronJob {name}, and the status of the volume's Backups",
                 code="backup-overdue",
@@ -176,18 +176,17 @@ def _saves(job: Object) -> bool:
     return spec.get("task") in BACKUP_TASKS
 
 
-def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bool = False) -> RuleResult:
+def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bool = False) -> Finding:
     """Returns whether a job covers the volume. ``attaches`` is the value of the setting `WHILE_DETACHED`."""
     status = volume.get("status") or {}
     if (volume.get("spec") or {}).get("cloneMode") == LINKED_CLONE:
-        return RuleResult(subject(volume), ok=None, seen="it is a linked clone, which takes no snapshot and no backup")
+        return Finding.skipped(volume, "it is a linked clone, which takes no snapshot and no backup")
     if status.get("restoreRequired"):
-        return RuleResult(subject(volume), ok=None, seen="it is being restored from a backup, and no job runs for it")
+        return Finding.skipped(volume, "it is being restored from a backup, and no job runs for it")
     if status.get("robustness") == "faulted":
-        return RuleResult(
-            subject(volume),
-            ok=False,
-            seen="it is faulted, and no job runs for it",
+        return Finding.failed(
+            volume,
+            "it is faulted, and no job runs for it",
             rule=RULE,
             remedy="salvage a replica, or restore the volume from its last backup",
             code="faulted",
@@ -196,20 +195,19 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
     jobs = [job for job in backup_jobs if _runs_for(job, volume, labels)]
     tasks = ", ".join(f"{job['spec']['task']} by {job['metadata']['name']}" for job in jobs)
     if jobs and status.get("state") == "detached" and not attaches:
-        return RuleResult(
-            subject(volume),
-            ok=None,
-            seen=f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup",
-            open=True,
+        return Finding.inconclusive(
+            volume, f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup"
         )
     listed = ", ".join(f"{name}={value}" for name, value in sorted(labels.items()))
-    return RuleResult(
-        subject(volume),
-        ok=bool(jobs),
-        seen=tasks or f"no backup or snapshot job matches {listed}",
+    return Finding.that(
+        bool(jobs),
+        volume,
+        tasks or f"no backup or snapshot job matches {listed}",
         rule=RULE,
-        remedy="create a RecurringJob with task: backup and groups: [default]; a volume with labels of other jobs or "
-        f"groups is not in that group automatically, and needs {GROUP}default={ENABLED} too",
+        remedy=(
+            "create a RecurringJob with task: backup and groups: [default]; a volume with labels of other jobs or "
+            f"groups is not in that group automatically, and needs {GROUP}default={ENABLED} too"
+        ),
         code="no-recurring-job",
     )
 

@@ -11,7 +11,6 @@ from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule
-from pytest_k8sha.rules.workloads.results import report
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
@@ -64,7 +63,7 @@ def check_webhook(judge: Judge, cluster: Cluster) -> None:
 
 def _report(judge: Judge, obj: Object, mistakes: Iterable[Mistake]) -> None:
     problems = (Problem(mistake.message, mistake.code, remedy=mistake.remedy) for mistake in mistakes)
-    report(judge, ResourceRule(obj["apiVersion"], obj["kind"], lambda _: problems).evaluate(obj))
+    judge.add(ResourceRule(obj["apiVersion"], obj["kind"], lambda _: problems).evaluate(obj))
 
 
 CHECKS = [check_webhook]

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.kube.quantity import format_quantity, is_quantity, pa
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule, resource_check
-from pytest_k8sha.rules.workloads.results import report, require
+from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.rancher import API_VERSION, GROUP, QUOTA_LABEL
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
@@ -118,11 +118,11 @@ def check_namespaces(judge: Judge, cluster: Cluster) -> None:
         judge.skip("the quotas of the projects", "the Projects are on the cluster where Rancher runs")
     rule = ResourceRule("v1", "Namespace", lambda namespace: _namespace_problems(namespace, projects, quotas))
     for namespace in namespaces:
-        report(judge, rule.evaluate(namespace))
+        judge.add(rule.evaluate(namespace))
     for project_id, project in projects.items():
         members = {name_of(space) for space in namespaces if annotations_of(space).get(PROJECT) == project_id}
         shares = [quota for quota in quotas if quota["metadata"]["namespace"] in members]
-        report(judge, ResourceRule(API_VERSION, "Project", lambda obj, s=shares: _overdrawn(obj, s)).evaluate(project))  # type: ignore[misc]
+        judge.add(ResourceRule(API_VERSION, "Project", lambda obj, s=shares: _overdrawn(obj, s)).evaluate(project))  # type: ignore[misc]
 
 
 def _namespace_problems(

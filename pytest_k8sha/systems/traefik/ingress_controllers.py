@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads.ingresses import RULE, IngressController, controller_of
-from pytest_k8sha.rules.workloads.model import RuleResult, subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -32,7 +32,7 @@ def _read_settings(cluster: Cluster, controllers: Controllers) -> Controllers:
     return replace(controllers, middlewares=by_name)
 
 
-def _check_retries(ingress: Object, controllers: Controllers) -> RuleResult | None:
+def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     """Traefik makes one attempt, unless a Middleware of the Ingress or of its entry point sets more."""
     if controller_of(ingress, controllers.kinds) != TRAEFIK:
         return None
@@ -44,15 +44,15 @@ def _check_retries(ingress: Object, controllers: Controllers) -> RuleResult | No
     retries = any(int(rule.get("attempts") or 0) > 1 and not rule.get("disableRetryOnNetworkError") for rule in rules)
     if not (repeats_writes or retries):
         observation = f"its annotation {MIDDLEWARES} names no readable Middleware with spec.retry.attempts of 2 or more"
-        return RuleResult(
-            subject(ingress), None, f"{observation}; whether its entry point has one is not known", open=True
-        )
-    return RuleResult(
-        subject(ingress),
-        ok=not repeats_writes,
-        seen="a POST whose response status is listed in spec.retry is sent twice"
-        if repeats_writes
-        else "a Middleware retries",
+        return Finding.inconclusive(ingress, f"{observation}; whether its entry point has one is not known")
+    return Finding.that(
+        not repeats_writes,
+        ingress,
+        (
+            "a POST whose response status is listed in spec.retry is sent twice"
+            if repeats_writes
+            else "a Middleware retries"
+        ),
         rule=RULE,
         remedy="remove retryNonIdempotentMethod from spec.retry of its Middleware",
         field="metadata.annotations",

@@ -7,7 +7,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, value_at
-from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.whatif.upgrade import removed_apis
 from pytest_k8sha.whatif.upgrade.plan import subject_of
 from pytest_k8sha.whatif.upgrade.versions import minor_of
@@ -28,7 +28,7 @@ _BUILT_IN_MANAGER = re.compile(
 """These are upgraded with the cluster."""
 
 
-def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[RuleResult]:
+def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]:
     """``served`` are the removed APIs that clients may be using. Only for them does an unread resource matter."""
     removals, count = removed_apis.between(upgrade.current, upgrade.target), 0
     for obj in upgrade.objects():
@@ -45,14 +45,14 @@ def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[RuleResu
             or any(resource in {f"{r.plural}.{r.group}", f"*.{r.group}"} for r in served)
         )
     if count:
-        yield RuleResult(f"{count} objects", ok=True, seen="they show no use of a removed API")
+        yield Finding.passed(f"{count} objects", "they show no use of a removed API")
 
 
-def _writers(obj: Object, removal: Removal) -> Iterator[RuleResult]:
+def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
     subject = subject_of(obj)
     if obj["apiVersion"] == removal.api_version and not removal.is_converted:
         remedy = f"move to {removal.successor}, as the release notes of 1.{removal.minor} describe"
-        yield RuleResult(subject, ok=False, seen=f"it is served only as {removal}", remedy=remedy, code="removed-kind")
+        yield Finding.failed(subject, f"it is served only as {removal}", remedy=remedy, code="removed-kind")
         return
     # A client that has moved to another version keeps its earlier entry.
     entries = sorted(
@@ -70,12 +70,13 @@ def _writers(obj: Object, removal: Removal) -> Iterator[RuleResult]:
         traces.append(f"the annotation {LAST_APPLIED}")
         writers.append("kubectl apply")
     if writers:
-        yield RuleResult(
+        yield Finding.failed(
             subject,
-            ok=False,
-            seen=f"it was last written by {' and '.join(writers)} as {removal}",
-            remedy=f"move the manifest or the client to {removal.successor}, and apply it before the upgrade; if that "
-            f"is done or the client is retired, remove {' and '.join(traces)}",
+            f"it was last written by {' and '.join(writers)} as {removal}",
+            remedy=(
+                f"move the manifest or the client to {removal.successor}, and apply it before the upgrade; if that "
+                f"is done or the client is retired, remove {' and '.join(traces)}"
+            ),
             code=f"removed-api:{removal.api_version}",
         )
 
@@ -87,7 +88,7 @@ def _last_applied(obj: Object) -> object:
         return None
 
 
-def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[RuleResult]:
+def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
     rules = {f"webhook {webhook['name']}": webhook.get("rules") for webhook in obj.get("webhooks") or []}
     rules |= {path: value_at(obj, f"{path}.resourceRules") for path in ("spec.matchConstraints", "spec.matchResources")}
     for removal in removals:
@@ -100,10 +101,9 @@ def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[RuleResult
         fields = [p for p in paths if (value_at(obj, f"{p}.apiVersion"), value_at(obj, f"{p}.kind")) == identity]
         fields += [name for name, listed in rules.items() if _stops_matching(listed or [], removal)]
         if fields:
-            yield RuleResult(
+            yield Finding.failed(
                 subject_of(obj),
-                ok=False,
-                seen=f"{' and '.join(fields)} would stop working: it refers only to {removal}",
+                f"{' and '.join(fields)} would stop working: it refers only to {removal}",
                 remedy=f"refer to {removal.successor}; check first that a webhook or policy can handle that version",
                 code=f"removed-reference:{removal.api_version}:{removal.kind}",
             )
@@ -118,7 +118,7 @@ def _stops_matching(rules: Sequence[Object], removal: Removal) -> bool:
     return matches(removal.api_version) and not matches(removal.successor)
 
 
-def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str, str]]) -> Iterator[RuleResult]:
+def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str, str]]) -> Iterator[Finding]:
     """``preferred`` has the API version and plural of each resource. The garbage collector and this run request those
     versions themselves."""
     removals = {(r.api_version, r.plural): r.minor for r in removed_apis.between(upgrade.current, upgrade.target)}
@@ -133,15 +133,16 @@ def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str,
         subject = f"API {' '.join(api)}"
         if api in preferred:
             reason = f"1.{minor} removes it; its clients are unknown, since the control plane requests it too"
-            yield RuleResult(subject, None, reason, open=True)
+            yield Finding.inconclusive(subject, reason)
             continue
-        yield RuleResult(
+        yield Finding.failed(
             subject,
-            ok=False,
-            seen=f"1.{minor} removes it, and a client has requested it since the API server started",
-            remedy="find the client by the annotation k8s.io/deprecated in the audit log, and update it; the metric "
-            "is reset only when the API server restarts",
+            f"1.{minor} removes it, and a client has requested it since the API server started",
+            remedy=(
+                "find the client by the annotation k8s.io/deprecated in the audit log, and update it; the metric "
+                "is reset only when the API server restarts"
+            ),
             code="requested-api",
         )
     if not requested:
-        yield RuleResult(METRIC, ok=True, seen="the API server that answered has had no request for a removed API")
+        yield Finding.passed(METRIC, "the API server that answered has had no request for a removed API")

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_roles
-from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.whatif.scenarios import UNIFORM_POOL_LABELS
 from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor, subject_of
@@ -47,7 +47,7 @@ class _Loss:
         return not self.nodes or node in self.nodes
 
 
-def dependants(upgrade: Upgrade) -> Iterator[RuleResult]:
+def dependants(upgrade: Upgrade) -> Iterator[Finding]:
     nodes = upgrade.snapshot["nodes"]
     if not nodes:
         return
@@ -61,7 +61,7 @@ def dependants(upgrade: Upgrade) -> Iterator[RuleResult]:
         yield from results
     if by_version:
         yield from upgrade.unread(filter(_may_select_nodes, upgrade.snapshot.unread))
-    yield RuleResult(f"{count} objects", ok=True, seen="they depend on no node label that goes away")
+    yield Finding.passed(f"{count} objects", "they depend on no node label that goes away")
 
 
 def _may_select_nodes(resource: str) -> bool:
@@ -116,14 +116,14 @@ def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
 
 def _evaluate(
     obj: Object, selector: NodeSelector, losses: dict[str, _Loss], nodes: dict[str, dict[str, str]]
-) -> Iterator[RuleResult]:
+) -> Iterator[Finding]:
     subject, keys = subject_of(obj), selector.keys
     lost = {key: losses[key] for key in keys & losses.keys()}
     if losses and any(key.startswith("redacted-") for key in keys):
-        yield RuleResult(subject, None, f"{selector.path} is redacted; check it for {', '.join(losses)}", open=True)
+        yield Finding.inconclusive(subject, f"{selector.path} is redacted; check it for {', '.join(losses)}")
     for key in sorted((keys - lost.keys()) & _SUCCESSORS.keys()):
         if _SUCCESSORS[key] not in keys:
-            yield RuleResult(subject, None, f"{key} is deprecated, but this upgrade does not remove it")
+            yield Finding.skipped(subject, f"{key} is deprecated, but this upgrade does not remove it")
     if not lost:
         return
     effect, breaks = _effect(selector, lost, nodes)
@@ -131,9 +131,9 @@ def _evaluate(
         text = f"{selector.path} {effect} the node label {key}: {losses[key].reason}"
         if breaks and losses[key].certain:
             code = f"lost-node-label:{key}:{selector.path}"
-            yield RuleResult(subject, ok=False, seen=text, remedy=_remedy(obj, key), code=code)
+            yield Finding.failed(subject, text, remedy=_remedy(obj, key), code=code)
         else:
-            yield RuleResult(subject, None, text, open=True)
+            yield Finding.inconclusive(subject, text)
 
 
 def _effect(selector: NodeSelector, lost: dict[str, _Loss], nodes: dict[str, dict[str, str]]) -> tuple[str, bool]:

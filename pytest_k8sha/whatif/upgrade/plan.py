@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, controller, group_of, is_terminated, name_of, value_at
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
@@ -50,10 +50,10 @@ class Upgrade:
             if not (is_derived or obj["kind"] in _WITHOUT_EFFECT or _is_finished(obj)):
                 yield obj
 
-    def unread(self, resources: Iterable[str]) -> Iterator[RuleResult]:
+    def unread(self, resources: Iterable[str]) -> Iterator[Finding]:
         """An inconclusive result for each of the resources that could not be listed."""
         for resource in sorted(self.snapshot.unread.keys() & set(resources)):
-            yield RuleResult(resource, None, f"not read: {self.snapshot.unread[resource]}", open=True)
+            yield Finding.inconclusive(resource, f"not read: {self.snapshot.unread[resource]}")
 
 
 def _is_finished(obj: Object) -> bool:

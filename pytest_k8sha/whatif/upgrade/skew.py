@@ -7,7 +7,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
-from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.whatif.upgrade.plan import kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
@@ -21,7 +21,7 @@ _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _IMAGE = re.compile(r"(?:.*/)?([^/:@]+?)(?:-amd64|-arm64)?(?::([^/@]+))?(?:@.*)?")
 
 
-def violations(upgrade: Upgrade) -> Iterator[RuleResult]:
+def violations(upgrade: Upgrade) -> Iterator[Finding]:
     """Nodes with the same version of a component share a result."""
     yield _step(upgrade.current, upgrade.target)
     kubelets = {name_of(node): kubelet_minor(node) for node in upgrade.snapshot["nodes"]}
@@ -36,24 +36,23 @@ def violations(upgrade: Upgrade) -> Iterator[RuleResult]:
     for (component, minor), nodes in components.items():
         yield _against_api_server(upgrade, component, minor, _listed(nodes))
     for (proxy, kubelet), nodes in mismatches.items():
-        yield RuleResult(
+        yield Finding.failed(
             f"{_PROXY} 1.{proxy}",
-            ok=False,
-            seen=f"it runs with kubelet 1.{kubelet} on {_listed(nodes)}; the limit is {_allowed(proxy)} versions apart",
+            f"it runs with kubelet 1.{kubelet} on {_listed(nodes)}; the limit is {_allowed(proxy)} versions apart",
             remedy=f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet",
             code=f"proxy-kubelet-skew:1.{kubelet}",
         )
     for component in sorted({_PROXY, *_CONTROL_PLANE[1:]} - {name for name, _ in components}):
-        yield RuleResult(component, None, "it has no pod in kube-system, so its version is not checked")
+        yield Finding.skipped(component, "it has no pod in kube-system, so its version is not checked")
 
 
-def _step(current: int, target: int) -> RuleResult:
+def _step(current: int, target: int) -> Finding:
     subject, step = "the control plane", f"from 1.{current} to 1.{target}"
     if target > current + 1:
         remedy = f"upgrade one minor version at a time; check the first step with --upgrade 1.{current + 1}"
         text = f"it cannot go {step} in one step"
-        return RuleResult(subject, ok=False, seen=text, remedy=remedy, code="skips-minor-version")
-    return RuleResult(subject, ok=True, seen=f"it goes {step}")
+        return Finding.failed(subject, text, remedy=remedy, code="skips-minor-version")
+    return Finding.passed(subject, f"it goes {step}")
 
 
 def _in_pods(upgrade: Upgrade) -> Iterator[tuple[str, int | None, str]]:
@@ -74,24 +73,23 @@ def _allowed(minor: int) -> int:
     return 3 if minor >= 25 else 2
 
 
-def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nodes: str) -> RuleResult:
+def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nodes: str) -> Finding:
     if minor is None:
-        return RuleResult(component, None, f"its version on {nodes} is unknown", open=True)
+        return Finding.inconclusive(component, f"its version on {nodes} is unknown")
     subject, current, target = f"{component} 1.{minor}", upgrade.current, upgrade.target
     if minor > current + (component == "kube-apiserver"):
         text = f"on {nodes}, it is newer than the API server, which has 1.{current}"
         remedy = "finish the upgrade of all API servers before that of other components"
-        return RuleResult(subject, ok=False, seen=text, remedy=remedy, code="newer-than-api-server")
+        return Finding.failed(subject, text, remedy=remedy, code="newer-than-api-server")
     allowed = _allowed(minor)
     if component in _CONTROL_PLANE:  # they follow each step of the API server
         allowed, target = 1, min(target, current + 1)
     if target - minor <= allowed:
-        return RuleResult(subject, ok=True, seen=f"on {nodes}, it is supported with an API server of 1.{target}")
+        return Finding.passed(subject, f"on {nodes}, it is supported with an API server of 1.{target}")
     drain = "; drain each node first" if component == "kubelet" else ""
-    return RuleResult(
+    return Finding.failed(
         subject,
-        ok=False,
-        seen=f"on {nodes}, it would be {target - minor} minor versions behind 1.{target}; the limit is {allowed}",
+        f"on {nodes}, it would be {target - minor} minor versions behind 1.{target}; the limit is {allowed}",
         remedy=f"upgrade it to 1.{current} before the control plane is upgraded, and again after each step{drain}",
         code="too-old",
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, subject_of
 
 if TYPE_CHECKING:
@@ -30,22 +30,21 @@ _PROVISIONERS = {f"kubernetes.io/{name.lower()}": name for name in _REMOVED}
 _POD_SPECS = ("spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec")
 
 
-def removed(upgrade: Upgrade) -> Iterator[RuleResult]:
+def removed(upgrade: Upgrade) -> Iterator[Finding]:
     count = 0
     for obj in upgrade.specifications():
         names = sorted(name for name in _types(obj) & _REMOVED.keys() if _REMOVED[name] <= upgrade.target)
         count += not names
         for name in names:
-            yield RuleResult(
+            yield Finding.failed(
                 subject_of(obj),
-                ok=False,
-                seen=f"it uses the volume type {name}, which is unsupported from 1.{_REMOVED[name]}",
+                f"it uses the volume type {name}, which is unsupported from 1.{_REMOVED[name]}",
                 remedy="clone the repository into an emptyDir with an init container" if name == "gitRepo" else "",
                 code=f"removed-volume-type:{name}",
             )
     yield from upgrade.unread((*WORKLOADS, *STORAGE))
     if count:
-        yield RuleResult(f"{count} objects", ok=True, seen="they use no removed volume type")
+        yield Finding.passed(f"{count} objects", "they use no removed volume type")
 
 
 def _types(obj: Object) -> set[str]:

@@ -9,10 +9,11 @@ from typing import Any
 
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.preflight import pod_risks
 from pytest_k8sha.rules.workloads import budgets, references, scale_down
-from pytest_k8sha.rules.workloads.model import Inventory, RuleResult, Workload
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.suites.availability.eviction import evict
 from tests.integration.rules.control_plane import (
     CONTAINER,
@@ -26,7 +27,7 @@ from tests.integration.rules.control_plane import (
 )
 
 
-def numbers(pattern: str, results: Iterable[RuleResult]) -> list[int]:
+def numbers(pattern: str, results: Iterable[Finding]) -> list[int]:
     """The number that each result tells the user."""
     return [int(re.findall(pattern, result.seen)[0]) for result in results]
 

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.judge import Judge

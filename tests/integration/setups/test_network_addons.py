@@ -10,7 +10,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.core.model import Finding, Run
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Run
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge

@@ -11,7 +11,8 @@ import pytest
 
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.rules.judge import Judge

@@ -14,7 +14,6 @@ from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.summary import lines
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import spread
-from pytest_k8sha.rules.workloads.model import report
 from tests.unit.reports.test_model import record_of, result
 from tests.unit.workload_sample import inventory, pods, workload
 
@@ -89,7 +88,7 @@ def test_a_finding_outlives_the_places_of_its_pods() -> None:
 
     def placed(node: str, ready: int) -> ReportModel:
         web, judge = workload(replicas=3), Judge()
-        report(judge, spread.losses(inventory(web, pods=pods(web, *[node] * ready))))
+        judge.add(spread.losses(inventory(web, pods=pods(web, *[node] * ready))))
         verdict, reason = judge.conclude()
         data = {"findings": [finding.as_dict() for finding in judge.findings], "subjects": {}, "reason": reason}
         return model_of(result(str(verdict), "AVL-SPR-003", **data, unfinished=""))

@@ -246,7 +246,7 @@ def steady(cluster: Cluster) -> Observation:
     """Whether every API server reports ready, and every etcd member is healthy and follows the same leader."""
     servers = control_plane.known(cluster)
     answers = control_plane.answers(cluster, servers)
-    unhealthy = [health_check for health_check in control_plane.judge_health(servers, answers) if not health_check.ok]
+    unhealthy = [finding for finding in control_plane.judge_health(servers, answers) if not finding.is_passed]
     if unhealthy:
         return Observation(holds=False, seen=f"{unhealthy[0].subject}: {unhealthy[0].seen}")
     if not servers:

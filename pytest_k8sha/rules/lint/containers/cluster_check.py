@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.rule_runner import mistakes_of
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.objects import subject
-from pytest_k8sha.rules.workloads.results import RuleResult, report, require
+from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -35,10 +35,10 @@ RULE = "the pod template has none of the errors that k8sha lint reports for scri
     controls=REDUNDANCY,
 )
 def check_templates(inventory: Inventory, namespaces: list[str], judge: Judge) -> None:
-    report(judge, templates(inventory, namespaces))
+    judge.add(templates(inventory, namespaces))
 
 
-def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[RuleResult]:
+def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Finding]:
     """Reports only errors. ConfigMaps and roles are not read, so the rules that need them are silent."""
     objects: dict[tuple[str, str], list[Object]] = {("", "Service"): list(inventory.services)}
     for workload in inventory.workloads:
@@ -50,16 +50,18 @@ def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Rul
     except ApiError as error:
         if error.status != 403:
             raise
-        yield RuleResult("CronJobs", None, "the user may not list them; k8sha rbac prints a role that may", open=True)
+        yield Finding.inconclusive("CronJobs", "the user may not list them; k8sha rbac prints a role that may")
     pods = Scope(lambda group, kind: objects.get((group, kind), [])).pods
     require(pods, "Deployment, StatefulSet, DaemonSet or CronJob")
     for pod in pods:
         errors = [mistake for mistake in mistakes_of(pod) if mistake.effective_severity == "error"]
-        yield RuleResult(
-            subject(pod.owner),
-            ok=not errors,
-            seen="; ".join(f"container {error.location.container}: {error.message}" for error in errors)
-            or "no rule found an error",
+        yield Finding.that(
+            not errors,
+            pod.owner,
+            (
+                "; ".join(f"container {error.location.container}: {error.message}" for error in errors)
+                or "no rule found an error"
+            ),
             rule=RULE,
             remedy="; ".join(dict.fromkeys(error.remedy for error in errors)),
             code=",".join(sorted({error.code for error in errors})),

@@ -29,7 +29,7 @@ def add_counts(cluster: Cluster, tenant: Tenant, namespace: str) -> dict[str, Fi
         return {}
     try:
         existing = quotas(cluster, namespace)
-        codes = {result.code for result in bounded(namespace, existing) if not result.ok}
+        codes = {result.code for result in bounded(namespace, existing) if not result.is_passed}
         missing = [resource for resource in MINIMUM if f"missing-quota:{resource}" in codes]
         if not missing or any(quota.name == NAME for quota in existing):
             return {}

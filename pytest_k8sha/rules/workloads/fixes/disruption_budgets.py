@@ -13,9 +13,10 @@ from pytest_k8sha.rules.workloads.fixes.planner import is_editable, per_workload
 from pytest_k8sha.rules.workloads.objects import owner_of, subject, value_at
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Change
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 
 def selects_only(inventory: Inventory, selector: Object | None, workload: Workload) -> bool:
@@ -120,7 +121,7 @@ def adjust(inventory: Inventory, budget: Object) -> Fix | None:
     return Fix(summary, (limit(budget, allowed),))
 
 
-def fix_coverage(planner: Planner, result: RuleResult) -> Fix | None:
+def fix_coverage(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-PDB-001."""
     if (workload := planner.workload(result)) is None:
         return None

@@ -17,8 +17,9 @@ from pytest_k8sha.rules.workloads.topology import Topology
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Fix
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 T = TypeVar("T")
 
@@ -62,12 +63,12 @@ class Planner:
             if name in (status.get("hard") or {})
         )
 
-    def workload(self, result: RuleResult) -> Workload | None:
+    def workload(self, result: Finding) -> Workload | None:
         """The workload of a result, if users edit it directly. An operator would revert a patch, after a rollout."""
         workload = workload_of(self.inventory, result)
         return workload if workload and is_editable(workload) else None
 
-    def object(self, result: RuleResult) -> Object:
+    def object(self, result: Finding) -> Object:
         """The Service, budget or autoscaler of a result."""
         return self._objects[result.subject]
 
@@ -96,13 +97,13 @@ def per_workload(build: Callable[[Planner, Workload], T]) -> Callable[[Planner, 
 
 
 def with_fixes(
-    inventory: Inventory, results: Iterable[RuleResult], build: Callable[[Planner, RuleResult], Fix | None]
-) -> Iterator[RuleResult]:
+    inventory: Inventory, results: Iterable[Finding], build: Callable[[Planner, Finding], Fix | None]
+) -> Iterator[Finding]:
     """Yields the results, each failed one with the fix that ``build`` returns for it."""
     planner = Planner(inventory)
     for result in results:
         try:
-            fix = build(planner, result) if result.ok is False else None
+            fix = build(planner, result) if result.is_failed else None
         except ApiError:  # the finding stands without the objects that would show that its fix is safe
             fix = None
         yield replace(result, fix=fix) if fix else result

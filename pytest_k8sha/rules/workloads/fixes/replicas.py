@@ -16,9 +16,10 @@ from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.spread_terms import terms_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Change
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Workload
 
 
 def _may_scale(planner: Planner, workload: Workload) -> bool:
@@ -90,13 +91,13 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
     return Fix(f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget))
 
 
-def fix(planner: Planner, result: RuleResult) -> Fix | None:
+def fix(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-WRK-001 and AVL-WRK-002."""
     workload = planner.workload(result)
     return scale_up(planner, workload) if workload else None
 
 
-def fix_autoscaler(planner: Planner, result: RuleResult) -> Fix | None:
+def fix_autoscaler(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-HPA-001. The target, the maximum and the requests are decisions."""
     if result.code != "autoscaler:min-replicas-too-low":
         return None
@@ -106,7 +107,7 @@ def fix_autoscaler(planner: Planner, result: RuleResult) -> Fix | None:
     return scale_up(planner, workload) if workload else None
 
 
-def fix_budget(planner: Planner, result: RuleResult) -> Fix | None:
+def fix_budget(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-PDB-002. A budget over one replica needs more replicas, not another limit."""
     if result.code not in {"blocks-eviction", "protects-no-pod"}:
         return None
@@ -117,7 +118,7 @@ def fix_budget(planner: Planner, result: RuleResult) -> Fix | None:
     return disruption_budgets.adjust(inventory, budget)
 
 
-def fix_domain_loss(planner: Planner, result: RuleResult) -> Fix | None:
+def fix_domain_loss(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-PLC-002, whose cause is the replica count, the budget or the placement."""
     workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
     if workload is None or cause == "no-ready-replica":

@@ -16,8 +16,9 @@ from pytest_k8sha.rules.workloads.topology import claim_names
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Object, RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Object, Workload
 
 DATA_PORTS = frozenset(
     {1433, 1521, 1883, 2181, 2379, 3306, 4222, 5432, 5672, 5984, 6379, 7687, 8086, 8123, 9042, 9092, 9200, 11211, 27017}
@@ -121,7 +122,7 @@ def container_patch(workload: Workload, container: Object, fields: Object, **pod
     return {"spec": {"template": {"spec": {**pod_fields, key: [{"name": container["name"], **fields}]}}}}
 
 
-def container_of(workload: Workload, result: RuleResult) -> Object | None:
+def container_of(workload: Workload, result: Finding) -> Object | None:
     """The container of the template that a result is about."""
     name = result.subject.rpartition(" container ")[2]
     return next((container for container in long_running(workload.pod) if container.get("name") == name), None)
@@ -133,7 +134,7 @@ def surge_strategy(workload: Workload) -> Object:
     return {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, **({} if has_surge else {"maxSurge": 1})}}
 
 
-def fix(planner: Planner, result: RuleResult) -> Fix | None:
+def fix(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-WRK-006. A change of the strategy starts no rollout."""
     workload = planner.workload(result)
     if workload is None or workload.kind != "Deployment" or not can_replace_pods(planner, workload):

@@ -15,8 +15,9 @@ from pytest_k8sha.rules.workloads.objects import owner_of, subject
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Object, RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Object, Workload
 
 
 def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> bool:
@@ -25,7 +26,7 @@ def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> boo
     def failures(services: list[Object]) -> set[tuple[str, str]]:
         alone = Inventory(workloads=[workload], services=services)
         results = (result for rule in (probes, distinct_probes, shutdown) for result in rule(alone))
-        return {(result.subject, result.code) for result in results if result.ok is False}
+        return {(result.subject, result.code) for result in results if result.is_failed}
 
     current = inventory.services_of(workload)
     return not inventory.is_single_worker(workload) and failures([*current, service]) <= failures(current)
@@ -41,7 +42,7 @@ def _ports(workload: Workload) -> list[Object]:
     return [port for container in long_running(workload.pod) for port in container.get("ports") or []]
 
 
-def fix_headless(planner: Planner, result: RuleResult) -> Fix | None:
+def fix_headless(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-STS-001. A Service with a cluster IP stays, because clients may use that address."""
     inventory, workload = planner.inventory, planner.workload(result)
     if workload is None or result.code != "missing-service" or not (selector := _pod_selector(inventory, workload)):
@@ -61,7 +62,7 @@ def fix_headless(planner: Planner, result: RuleResult) -> Fix | None:
     return Fix(f"Create the headless Service {name} for {workload}.", (changes.create(service, like=workload.obj),))
 
 
-def fix_selector(planner: Planner, result: RuleResult) -> Fix | None:
+def fix_selector(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-SEL-001, for an object that has the name of exactly one workload."""
     inventory, obj = planner.inventory, planner.object(result)
     name = f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"

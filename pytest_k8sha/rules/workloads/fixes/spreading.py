@@ -16,8 +16,9 @@ from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, claim_names
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Object, RuleResult, Workload
+    from pytest_k8sha.rules.workloads.model import Object, Workload
     from pytest_k8sha.rules.workloads.spread_terms import Term
 
 REPLICAS = 3
@@ -128,7 +129,7 @@ def over(planner: Planner, workload: Workload, domain: str) -> Fix | None:
     return of_workload(planner, workload) if spread and domain in map(PLACES.get, spread.keys) else None
 
 
-def fix(planner: Planner, result: RuleResult) -> Fix | None:
+def fix(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-SPR-001, AVL-SPR-002 and AVL-PLC-001."""
     workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
     return over(planner, workload, domain) if workload and cause in CODES else None

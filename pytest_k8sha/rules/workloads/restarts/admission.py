@@ -15,11 +15,11 @@ from pytest_k8sha.rules.workloads.restarts import pod_security, policies, resour
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.admission_requests import Request
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
-    from pytest_k8sha.rules.workloads.results import RuleResult
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
 POLICY = "ValidatingAdmissionPolicy"
@@ -48,7 +48,7 @@ class Admission:
     """The policies that a copy does not enforce, because they read values that it lacks."""
     _deadline: clock.Deadline = field(default_factory=lambda: clock.Deadline(DRY_RUN_TIMEOUT), init=False)
 
-    def built_in(self, pod: NextPod) -> Iterator[RuleResult]:
+    def built_in(self, pod: NextPod) -> Iterator[Finding]:
         """Check Pod Security, LimitRanges and ResourceQuotas."""
         rejections = [*self._pod_security(pod), *_limit_ranges(pod)]
         if rejections and not self.is_copy and self._server_denial(pod) == "":
@@ -62,7 +62,7 @@ class Admission:
         if not rejections:
             yield pod.passed("Pod Security, LimitRanges and ResourceQuotas admit a replacement pod")
 
-    def configured(self, pod: NextPod) -> Iterator[RuleResult]:
+    def configured(self, pod: NextPod) -> Iterator[Finding]:
         """Check ValidatingAdmissionPolicies and validating webhooks. Those that cannot be evaluated are named."""
         request = self._request(pod)
         enforced = policies.bound(self.lookup, POLICY, request, self.relaxed)
@@ -138,9 +138,9 @@ class Admission:
             if request.matched_by(webhook) is not False
         ]
 
-    def _unless_mutated(self, pod: NextPod, result: RuleResult) -> RuleResult:
+    def _unless_mutated(self, pod: NextPod, result: Finding) -> Finding:
         """Without a pod of the current template, it is unknown whether mutating admission corrects a violation."""
-        if pod.sample or result.ok is not False or _reports_rejection(pod):
+        if pod.sample or not result.is_failed or _reports_rejection(pod):
             return result
         mutators = self.mutators(pod)
         if not mutators or (not self.is_copy and self._server_denial(pod)):
@@ -168,7 +168,7 @@ class Admission:
             return None
         return ""
 
-    def _pod_security(self, pod: NextPod) -> Iterator[RuleResult]:
+    def _pod_security(self, pod: NextPod) -> Iterator[Finding]:
         namespace = self._namespace(pod)
         labels = labels_of(namespace)
         level, version = labels.get(ENFORCE, "privileged"), labels.get(f"{ENFORCE}-version", "latest")
@@ -194,7 +194,7 @@ class Admission:
         )
 
 
-def _limit_ranges(pod: NextPod) -> Iterator[RuleResult]:
+def _limit_ranges(pod: NextPod) -> Iterator[Finding]:
     for limit_range in pod.limit_ranges:
         if unmet := "; ".join(resource_bounds.violations(limit_range, pod.spec)):
             name = limit_range["metadata"]["name"]

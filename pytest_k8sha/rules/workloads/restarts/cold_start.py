@@ -8,11 +8,11 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.selectors import covers
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.rules.workloads.objects import controller, is_terminated, labels_of, value_at
 from pytest_k8sha.rules.workloads.pod_resources import containers
 from pytest_k8sha.rules.workloads.restarts.next_pods import claim_names
-from pytest_k8sha.rules.workloads.results import RuleResult
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -49,7 +49,7 @@ class ColdStart:
             for component in [DNS] if _is_dns(pod) else self._plugins(pod):
                 self._members.setdefault(component, []).append(pod)
 
-    def results(self, namespaces: Collection[str]) -> Iterator[RuleResult]:
+    def results(self, namespaces: Collection[str]) -> Iterator[Finding]:
         """Yield a result for each component in the namespaces, or for all if none is given."""
         graph: dict[str, dict[str, _Need]] = {}
         while pending := sorted(self._members.keys() - graph.keys()):  # a volume can add its server as a component
@@ -64,9 +64,9 @@ class ColdStart:
             elif steps := _cycle(graph, component):
                 is_guess = any(relation == _MAY_MOUNT for relation, _ in steps)
                 doubt = "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
-                yield RuleResult(component, None, f"unless {doubt}, {_describe(steps)}", open=True)
+                yield Finding.inconclusive(component, f"unless {doubt}, {_describe(steps)}")
             else:
-                yield RuleResult(component, ok=True, seen="it is not part of a dependency cycle")
+                yield Finding.passed(component, "it is not part of a dependency cycle")
 
     @cached_property
     def _drivers(self) -> set[str]:
@@ -162,13 +162,11 @@ def _describe(steps: list[tuple[str, str]]) -> str:
     return f"it {', which '.join(map(' '.join, steps))}: once all their pods are down, none can start"
 
 
-def _failure(component: str, steps: list[tuple[str, str]], namespace: str) -> RuleResult:
+def _failure(component: str, steps: list[tuple[str, str]], namespace: str) -> Finding:
     relations = {relation for relation, _ in steps}
     remedy = "move the volume to storage that does not depend on these pods"
     if _ADMITTED in relations:
         remedy = "exclude the admitted pods with a selector of the webhook, if they can run without it"
     if relations == {_ADMITTED}:
-        return RuleResult(component, None, f"AVL-WBH-001 reports this cycle of webhooks: {_describe(steps)}")
-    return RuleResult(
-        component, ok=False, seen=_describe(steps), remedy=remedy, code="cold-start-cycle", namespace=namespace
-    )
+        return Finding.skipped(component, f"AVL-WBH-001 reports this cycle of webhooks: {_describe(steps)}")
+    return Finding.failed(component, _describe(steps), remedy=remedy, code="cold-start-cycle", namespace=namespace)

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import limit_ranges, remedies
 from pytest_k8sha.rules.workloads.objects import annotations_of, is_terminated, labels_of, newest, owner_of, value_at
-from pytest_k8sha.rules.workloads.results import RuleResult
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
@@ -98,19 +98,19 @@ class NextPod:
         copied = {key: value for key in ("labels", "annotations") if (value := value_at(source, f"metadata.{key}"))}
         return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | copied, "spec": spec}
 
-    def passed(self, observation: str) -> RuleResult:
-        return RuleResult(str(self.workload), ok=True, seen=observation)
+    def passed(self, observation: str) -> Finding:
+        return Finding.passed(self.workload, observation)
 
-    def failed(self, code: str, observation: str, remedy: str, template_remedy: str = "") -> RuleResult:
+    def failed(self, code: str, observation: str, remedy: str, template_remedy: str = "") -> Finding:
         """``template_remedy`` is an alternative that changes the pods; it is directed to their operator, if any."""
         remedy = ", or ".join(filter(None, [remedy, remedies.for_workload(self.workload, template_remedy)]))
-        return RuleResult(str(self.workload), ok=False, seen=observation, remedy=remedy, code=code)
+        return Finding.failed(self.workload, observation, remedy=remedy, code=code)
 
-    def skipped(self, reason: str) -> RuleResult:
-        return RuleResult(str(self.workload), None, reason)
+    def skipped(self, reason: str) -> Finding:
+        return Finding.skipped(self.workload, reason)
 
-    def unknown(self, reason: str) -> RuleResult:
-        return RuleResult(str(self.workload), None, reason, open=True)
+    def unknown(self, reason: str) -> Finding:
+        return Finding.inconclusive(self.workload, reason)
 
 
 def claim_names(spec: Object) -> list[str]:
@@ -119,7 +119,7 @@ def claim_names(spec: Object) -> list[str]:
     ]
 
 
-def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterator[NextPod | RuleResult]:
+def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterator[NextPod | Finding]:
     """Yield the next pod of each workload, CronJob and active Job, or the reason why it creates none."""
     jobs, cron_jobs = (
         [obj for obj in inventory.objects("batch", kind) if is_selected(obj["metadata"]["namespace"])]
@@ -138,9 +138,9 @@ def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterato
         running = [pod for pod in pods if not is_terminated(pod)]
         template = workload.template or value_at(spec, "jobTemplate.spec.template") or value_at(spec, "template")
         if not value_at(template, "spec.containers"):
-            yield RuleResult(str(workload), None, "its pod template is not known")
+            yield Finding.skipped(workload, "its pod template is not known")
         elif not running and not _creates_pods(inventory, workload):
-            yield RuleResult(str(workload), None, "it is suspended, scaled to 0 or selects no node")
+            yield Finding.skipped(workload, "it is suspended, scaled to 0 or selects no node")
         else:
             current = [pod for pod in pods if _is_current(workload, template, pod, owners)]
             sample = newest(current) if current else None

@@ -19,7 +19,8 @@ from pytest_k8sha.rules.workloads.taints import admits
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, RuleResult
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 
@@ -41,7 +42,7 @@ class Placement:
         self._searches: dict[str, set[str]] = {}
         self._free_by_priority: dict[float, dict[str, Counter[str]]] = {}
 
-    def matching(self, pod: NextPod) -> Iterator[RuleResult]:
+    def matching(self, pod: NextPod) -> Iterator[Finding]:
         """Check node selectors, required node affinity, taints, and the node affinity of volumes."""
         if pod.spec.get("schedulerName") not in DEFAULT_SCHEDULERS:
             yield pod.skipped(f"scheduler {pod.spec['schedulerName']} places its pods")
@@ -54,7 +55,7 @@ class Placement:
                 return
         yield pod.passed("a node matches its pods")
 
-    def room(self, pod: NextPod) -> Iterator[RuleResult]:
+    def room(self, pod: NextPod) -> Iterator[Finding]:
         """Check that each replica, taken alone, fits on a matching node other than its current one."""
         if not pod.workload.scalable or pod.spec.get("schedulerName") not in DEFAULT_SCHEDULERS:
             yield pod.skipped("the default scheduler does not move its pods")
@@ -144,7 +145,7 @@ class Placement:
         reason = f"all matching nodes have a taint that it does not tolerate ({', '.join(sorted(taints))})"
         return "node-taints", reason, "add a matching node without the taint, or a toleration if it may run there"
 
-    def _unless_autoscaled(self, pod: NextPod, spec: Object, volumes: list[Object], failure: RuleResult) -> RuleResult:
+    def _unless_autoscaled(self, pod: NextPod, spec: Object, volumes: list[Object], failure: Finding) -> Finding:
         if not (pod.workload.scalable and (offer := self._new_nodes.offer(spec, volumes))):
             return failure
         is_overdue = failure.code == "volume-affinity" and pod.pods  # the pod exists, and has not got such a node

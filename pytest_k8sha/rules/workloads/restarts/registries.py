@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
     from pathlib import Path
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
-    from pytest_k8sha.rules.workloads.results import RuleResult
 
 TIMEOUT = 10.0
 TOTAL_TIMEOUT = 240.0
@@ -71,7 +71,7 @@ class Registries:
         self._unavailable: dict[str, str] = {}
         self._deadline = clock.Deadline(TOTAL_TIMEOUT)
 
-    def results(self, pods: Sequence[NextPod]) -> Iterator[RuleResult]:
+    def results(self, pods: Sequence[NextPod]) -> Iterator[Finding]:
         """Yield a result for each image of each workload. Each image is requested once."""
         uses = [(pod, name, parse(name)) for pod in pods for name in _pulled_images(pod)]
         images = sorted({image for _, _, image in uses if image and self._allows(image.registry)})

@@ -11,24 +11,24 @@ from pytest_k8sha.rules.workloads.pod_references import Reference, references
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.restarts.admission import Admission
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
-    from pytest_k8sha.rules.workloads.results import RuleResult
 
 _CLAIM = "PersistentVolumeClaim"
 _RECREATED = {("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")}
 _VOLUME_SECRETS = ("controllerPublishSecretRef", "nodeStageSecretRef", "nodePublishSecretRef")
 
 
-def objects(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
+def objects(lookup: Lookup, pod: NextPod) -> Iterator[Finding]:
     """Check all references except those to Secrets."""
     required = [reference for reference in _references(pod) if reference.kind != "Secret"]
     yield from list(_problems(lookup, pod, required, pod.namespace)) or [pod.passed("no required object is missing")]
 
 
-def secrets(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
+def secrets(lookup: Lookup, pod: NextPod) -> Iterator[Finding]:
     """Check the Secrets of the pod, and those that a CSI driver needs to mount its volumes."""
     complete = True
     for namespace, required in _secret_references(lookup, pod):
@@ -39,7 +39,7 @@ def secrets(lookup: Lookup, pod: NextPod) -> Iterator[RuleResult]:
         yield pod.passed("no required Secret or key is missing")
 
 
-def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[RuleResult]:
+def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[Finding]:
     """Check the pull secrets of the template, or else of the service account, and those that admission injects."""
     lookup = admission.lookup
 
@@ -103,7 +103,7 @@ def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list
         yield namespace, [Reference("Secret", name)]
 
 
-def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str) -> Iterator[RuleResult]:
+def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str) -> Iterator[Finding]:
     keys: dict[tuple[str, str], set[str]] = {}
     for kind, name, key in required:
         keys.setdefault((kind, name), set()).add(key)

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.faults.chaos.lint.fix import fix_file
 from pytest_k8sha.rules.lint import files, fixes
 from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.rules.lint.objects import read
-from pytest_k8sha.rules.workloads.model import RuleResult
 
 LABELS = {"matchLabels": {"app": "web"}}
 SPREAD = {"labelSelector": LABELS, "topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
@@ -153,7 +153,7 @@ def test_json_stays_json(tmp_path: Path, indent: int | None) -> None:
 
 def test_the_edits_for_one_result_are_safe_too() -> None:
     """`edits_for` sees one manifest."""
-    result = RuleResult("Deployment default/web", ok=False, seen="", field=fixes.MAX_UNAVAILABLE)
+    result = Finding.failed("Deployment default/web", "", field=fixes.MAX_UNAVAILABLE)
     for pod, texts in (({}, ["1"]), (ANTI_AFFINITY, [])):
         (manifest,) = read(files.Text("a.yaml", as_yaml(deployment(pod, maxUnavailable=3)))).manifests
         assert [edit.text for edit in fixes.edits_for(manifest, "AVL-WRK-006", result)] == texts

@@ -8,7 +8,8 @@ from datetime import date
 
 import pytest
 
-from pytest_k8sha.core.model import Finding, Verdict
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.exceptions import apply, rule_for
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes

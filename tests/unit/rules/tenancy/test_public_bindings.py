@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.lint import objects, tenancy_rules
 from pytest_k8sha.rules.lint.files import Text
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 from pytest_k8sha.rules.tenancy import grants
-from pytest_k8sha.rules.workloads.model import RuleResult
 from pytest_k8sha.suites.tenancy import public_bindings
 from tests.unit.uncached import uncached
 
@@ -63,7 +63,7 @@ def manifests(*documents: Object) -> ManifestSet:
     return ManifestSet(objects.read(Text("rbac.yaml", yaml.safe_dump_all(documents))).manifests, "default")
 
 
-def linted(*documents: Object) -> list[RuleResult]:
+def linted(*documents: Object) -> list[Finding]:
     applied = manifests(*documents)
     return [*tenancy_rules.public_subjects(applied), *tenancy_rules.default_accounts(applied)]
 

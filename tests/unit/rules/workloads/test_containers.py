@@ -12,7 +12,6 @@ from hypothesis import strategies as st
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import budgets, containers, references, spread
-from pytest_k8sha.rules.workloads.model import report
 from tests import detection
 from tests.unit.workload_sample import bad, inventory, service, thing, verdicts, workload
 
@@ -149,7 +148,7 @@ def test_how_long_a_hook_lasts(hook: dict[str, Any], seconds: float | None) -> N
 def test_a_hook_that_is_not_seen_to_wait_is_no_pass(hook: dict[str, Any], verdict: Verdict, says: str) -> None:
     """No time at all is a breach; of a command whose time is unknown it is open."""
     made, judge = pod({"ports": [PORT], "lifecycle": {"preStop": hook}}), Judge()
-    report(judge, containers.shutdown(inventory(workload(pod=made), services=[service()])))
+    judge.add(containers.shutdown(inventory(workload(pod=made), services=[service()])))
     assert judge.conclude()[0] is verdict
     assert says in judge.findings[0].seen
 

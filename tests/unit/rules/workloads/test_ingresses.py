@@ -9,9 +9,9 @@ import pytest
 
 from ci import systems
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import ingresses
 from pytest_k8sha.rules.workloads.ingresses import Controllers
-from pytest_k8sha.rules.workloads.model import RuleResult
 from pytest_k8sha.systems.ingress_nginx.ingress_controllers import Nginx
 from pytest_k8sha.systems.traefik.ingress_controllers import MIDDLEWARES
 from tests import detection
@@ -52,12 +52,12 @@ KINDS = {
 }
 
 
-def judged(one: dict[str, Any], **more: Any) -> RuleResult:
+def judged(one: dict[str, Any], **more: Any) -> Finding:
     (seen,) = ingresses.retries([one], Controllers(KINDS, **more))
     return seen
 
 
-def nginx(settings: dict[str, str] | None, **notes: str) -> RuleResult:
+def nginx(settings: dict[str, str] | None, **notes: str) -> Finding:
     """An Ingress of ingress-nginx, with annotations such as ``proxy_next_upstream``."""
     told = {f"{Nginx.prefix}/{name.replace('_', '-')}": value for name, value in notes.items()}
     return judged(ingress("nginx", **told), nginx={"k8s.io/ingress-nginx": Nginx(settings=settings)})

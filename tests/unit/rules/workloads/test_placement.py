@@ -9,8 +9,9 @@ import pytest
 
 from ci import systems
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_autoscalers, node_lifecycle, spread
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, RuleResult, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.systems.cluster_autoscaler import node_groups as cluster_autoscaler
 from pytest_k8sha.systems.karpenter import node_pools as karpenter
 from tests.unit.rules.workloads.test_spread import MINE, anti, constraint
@@ -45,7 +46,7 @@ def codes(results: Any) -> list[str]:
 
 def outcome(results: Any) -> str:
     """The verdict of a check with these results."""
-    listed: list[RuleResult] = list(results)
+    listed: list[Finding] = list(results)
     return "failed" if bad(listed) else "inconclusive" if any(result.open for result in listed) else "passed"
 
 

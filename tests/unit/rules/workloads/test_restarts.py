@@ -15,8 +15,9 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import owners, pod_quotas, pod_resources
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, RuleResult, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.pod_references import references
 from pytest_k8sha.rules.workloads.restarts import next_pods, registries, required_objects
 from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE, Admission
@@ -61,7 +62,7 @@ def running(mutation: Json | None = None, **fields: Any) -> list[Json]:
     ]
 
 
-def codes(results: Iterable[RuleResult]) -> list[str]:
+def codes(results: Iterable[Finding]) -> list[str]:
     return [result.code or str(result.verdict) for result in results]
 
 
@@ -284,7 +285,7 @@ def test_a_pull_secret_outside_the_template_counts_if_a_webhook_injects_it() -> 
     assert verdict(INJECTOR, *running(injected), obj("Secret", "mesh")) == ["passed"]
 
 
-def refused(status: int, message: str) -> list[RuleResult]:
+def refused(status: int, message: str) -> list[Finding]:
     def dry_run(_pod: Json) -> Json:
         raise ApiError(status, method="POST", path="/pods", message=message)
 

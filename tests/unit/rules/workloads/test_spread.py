@@ -9,7 +9,7 @@ import pytest
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import spread
-from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE, report
+from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE
 from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, verdicts, workload
 
 MINE = {"matchLabels": {"app": "web"}}
@@ -183,5 +183,5 @@ def test_a_node_without_a_zone_is_no_zone_of_its_own(
     for seen, ok in ((list(spread.placement(found))[1], over), (list(spread.losses(found))[1], without)):
         assert seen.ok is ok
         judge = Judge()
-        report(judge, [seen])
+        judge.add([seen])
         assert judge.conclude()[0] is (Verdict.PASSED if ok else Verdict.INCONCLUSIVE)

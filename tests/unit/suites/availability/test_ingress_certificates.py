@@ -17,8 +17,8 @@ from cryptography import x509
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
-from pytest_k8sha.rules.workloads.model import RuleResult
 from pytest_k8sha.suites.availability import ingress_certificates
 from pytest_k8sha.suites.availability.ingress_certificates import CertificateSources, TlsHost
 from tests.unit.workload_sample import thing
@@ -75,7 +75,7 @@ def judged(
     host: str = "a.example",
     controller: str = "k8s.io/ingress-nginx",
     key: tuple[str, str] = ("shop", "web"),
-) -> RuleResult:
+) -> Finding:
     def look(*_: str) -> Certificate | str:
         if isinstance(held, Exception):
             raise held

@@ -1,4 +1,4 @@
-"""A rule's result is a finding."""
+"""`RuleResult` of earlier releases creates a `Finding`."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from pytest_k8sha.core.model import Finding, Verdict
-from pytest_k8sha.rules.workloads.results import RuleResult
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.workloads.model import RuleResult
 
 
 @pytest.mark.parametrize(

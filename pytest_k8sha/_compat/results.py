@@ -1,0 +1,59 @@
+"""The result types of earlier releases, which `Finding` has replaced."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.finding import Finding, Location
+from pytest_k8sha.core.model import Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.rules.judge import Judge
+
+
+class _AnyFinding(type):
+    def __instancecheck__(cls, instance: object) -> bool:
+        return isinstance(instance, Finding)
+
+
+class RuleResult(Finding, metaclass=_AnyFinding):
+    """``ok`` is None where the rule does not apply, or, with ``open``, where its result is unknown."""
+
+    def __init__(
+        self,
+        subject: str,
+        ok: bool | None = None,  # noqa: FBT001
+        seen: str = "",
+        rule: str = "",
+        remedy: str = "",
+        open: bool = False,  # noqa: A002, FBT001, FBT002
+        field: str = "",
+        name: str = "",
+        cause: str = "",
+        code: str = "",
+        **more: Any,
+    ) -> None:
+        verdict = more.pop("verdict", Verdict.NOT_EVALUATED)  # `dataclasses.replace` passes the fields of `Finding`
+        if ok is not None:
+            verdict = Verdict.PASSED if ok else Verdict.FAILED
+        elif open:
+            verdict = Verdict.INCONCLUSIVE
+        if field:
+            more["location"] = Location(field)
+        super().__init__(subject, verdict, seen, rule, remedy, name, cause, code=code, **more)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Finding) and _compared(self) == _compared(other)
+
+    __hash__ = Finding.__hash__
+
+
+def _compared(finding: Finding) -> list[object]:
+    return [getattr(finding, field.name) for field in fields(Finding) if field.compare]
+
+
+def report(judge: Judge, findings: Iterable[Finding]) -> None:
+    judge.add(findings)

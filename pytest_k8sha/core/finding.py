@@ -1,0 +1,174 @@
+"""The result of a rule for one subject."""
+
+from __future__ import annotations
+
+import dataclasses
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, TypedDict, Unpack
+
+from pytest_k8sha.core.model import ObjectRef, Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.core.fix import Fix
+
+
+@dataclass(frozen=True)
+class Location:
+    """Where the cause of a finding is, or where its remedy applies.
+
+    ``field`` is a path in the finding's object, such as ``spec.template.spec.containers[name=web].image``. ``line``
+    counts from 1, in ``file`` or else in the text of the field.
+    """
+
+    field: str = ""
+    file: str = ""
+    line: int = 0
+
+    def as_dict(self) -> dict[str, Any]:
+        return {key: value for key, value in (("field", self.field), ("file", self.file), ("line", self.line)) if value}
+
+
+class Details(TypedDict, total=False):
+    """The optional parts of a finding. `Finding` describes most of them."""
+
+    about: object
+    """The finding's object, if the subject is a text."""
+    related: Iterable[object]
+    field: str
+    rule: str
+    remedy: str
+    name: str
+    cause: str
+    code: str
+    namespace: str
+    team: str
+    fix: Fix | None
+    targets: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Finding:
+    """The result for one subject. Create it with `passed`, `failed`, `inconclusive` or `skipped`::
+
+        Finding.failed(deployment, "it has one replica", code="single-replica", field="spec.replicas")
+
+    The subject is a Kubernetes object, an `ObjectRef`, a value with the attribute ``ref``, or a text. Reports use only
+    ``object``, ``related`` and ``code`` to group findings and assign them to teams. The messages are for people:
+    ``seen`` is the observed state, ``rule`` the requirement, and ``cause`` is ``seen`` without the details that change
+    from run to run.
+
+    A failed finding is identified by its check, its ``name`` and ``code``, the cause code: ``single-replica``, or with
+    the Kubernetes values that distinguish two findings, ``missing-request:cpu``. A code never changes. ``name`` is
+    needed only where ``subject`` has parts that change, such as the nodes of pods.
+    """
+
+    subject: str
+    verdict: Verdict
+    seen: str
+    rule: str = ""
+    remedy: str = ""
+    name: str = ""
+    cause: str = ""
+    _: dataclasses.KW_ONLY
+    code: str = ""
+    namespace: str = ""
+    """The namespace that the finding concerns, if that is not the namespace of ``object``."""
+    team: str = ""
+    """The team that owns the object, where it differs from the owner of the namespace."""
+    fix: Fix | None = dataclasses.field(default=None, compare=False)
+    targets: tuple[str, ...] = ()
+    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. Not part of the identity."""
+    object: ObjectRef | None = dataclasses.field(default=None, compare=False)
+    related: tuple[ObjectRef, ...] = dataclasses.field(default=(), compare=False)
+    """Other objects that are involved, such as the workloads of a budget, or the binding that grants a permission."""
+    location: Location = dataclasses.field(default=Location(), compare=False)
+
+    @staticmethod
+    def passed(subject: Any, seen: str = "", **details: Unpack[Details]) -> Finding:
+        """The subject complies with the rule."""
+        return _create(Verdict.PASSED, subject, seen, details)
+
+    @staticmethod
+    def failed(subject: Any, seen: str, **details: Unpack[Details]) -> Finding:
+        """The subject violates the rule."""
+        return _create(Verdict.FAILED, subject, seen, details)
+
+    @staticmethod
+    def inconclusive(subject: Any, seen: str, **details: Unpack[Details]) -> Finding:
+        """The rule applies, but its result is unknown. ``seen`` gives the reason."""
+        return _create(Verdict.INCONCLUSIVE, subject, seen, details)
+
+    @staticmethod
+    def skipped(subject: Any, seen: str, **details: Unpack[Details]) -> Finding:
+        """The rule does not apply to the subject. ``seen`` gives the reason."""
+        return _create(Verdict.NOT_EVALUATED, subject, seen, details)
+
+    @staticmethod
+    def that(condition: bool, subject: Any, seen: str, **details: Unpack[Details]) -> Finding:  # noqa: FBT001
+        """`passed` if ``condition`` is true, and `failed` otherwise."""
+        return _create(Verdict.PASSED if condition else Verdict.FAILED, subject, seen, details)
+
+    @property
+    def is_passed(self) -> bool:
+        return self.verdict is Verdict.PASSED
+
+    @property
+    def is_failed(self) -> bool:
+        return self.verdict is Verdict.FAILED
+
+    @property
+    def is_inconclusive(self) -> bool:
+        return self.verdict is Verdict.INCONCLUSIVE
+
+    def as_inconclusive(self, reason: str) -> Finding:
+        """Returns the finding with an unknown result."""
+        return replace(self, verdict=Verdict.INCONCLUSIVE, seen=reason)
+
+    def as_dict(self) -> dict[str, Any]:
+        optional = {
+            "name": self.name,
+            "cause": self.cause,
+            "code": self.code,
+            "namespace": self.namespace,
+            "team": self.team,
+            "targets": list(self.targets),
+            "fix": self.fix and self.fix.as_dict(),
+            "object": self.object and self.object.as_dict(),
+            "related": [ref.as_dict() for ref in self.related],
+            "location": self.location.as_dict(),
+        }
+        return {
+            "subject": self.subject,
+            "verdict": str(self.verdict),
+            "seen": self.seen,
+            "rule": self.rule,
+            "remedy": self.remedy,
+            **{key: value for key, value in optional.items() if value},
+        }
+
+
+def ref_of(value: object) -> ObjectRef | None:
+    """Returns the reference to a subject. None for a text, which is never parsed."""
+    if isinstance(value, dict) and "metadata" in value:
+        return ObjectRef.of(value)
+    ref = getattr(value, "ref", value)
+    return ref if isinstance(ref, ObjectRef) else None
+
+
+def _required_ref(value: object) -> ObjectRef:
+    if (ref := ref_of(value)) is None:
+        raise TypeError(f"expected a Kubernetes object or an ObjectRef, not {type(value).__name__}")
+    return ref
+
+
+def _create(verdict: Verdict, subject: object, seen: str, details: Details) -> Finding:
+    fields: dict[str, Any] = dict(details)
+    about, ref = fields.pop("about", None), ref_of(subject)
+    if related := fields.pop("related", None):
+        fields["related"] = tuple(dict.fromkeys(map(_required_ref, related)))
+    if field := fields.pop("field", ""):
+        fields["location"] = Location(field)
+    text = str(ref if ref and isinstance(subject, dict) else subject)
+    return Finding(text, verdict, seen, object=ref if about is None else _required_ref(about), **fields)
