@@ -15,7 +15,6 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
@@ -139,14 +138,13 @@ class ResourceRule:
         If the function raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
         the linter has no schema for custom resources, so a field can be missing or have any type.
         """
-        name = display_name(obj)
         results = []
         try:
             for message in self.problems(obj) or ():
                 problem = message if isinstance(message, Problem) else Problem(message)
                 results.append(
                     Finding.failed(
-                        name,
+                        obj,
                         str(problem),
                         rule=self.rule,
                         remedy=problem.remedy,
@@ -156,13 +154,13 @@ class ResourceRule:
                     )
                 )
         except NotEvaluated as reason:
-            results.append(Finding.skipped(name, str(reason)))
+            results.append(Finding.skipped(obj, str(reason)))
         except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
             # These two name a field or a type. Any other error may quote a value.
             detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
             observation = f"the check raised {type(error).__name__}: {detail}"
-            results.append(Finding.inconclusive(name, observation))
-        return results or [Finding.passed(name, "no problems found", rule=self.rule)]
+            results.append(Finding.inconclusive(obj, observation))
+        return results or [Finding.passed(obj, "no problems found", rule=self.rule)]
 
 
 def resource_check(
