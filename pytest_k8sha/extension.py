@@ -8,6 +8,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.registry import Lazy as Lazy
 from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
 
@@ -143,7 +144,7 @@ _EXPORTS = {
 }
 
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name
-    __all__ = sorted([*_EXPORTS, "ReadRule", "System"])
+    __all__ = sorted([*_EXPORTS, "Lazy", "ReadRule", "System"])
 
     def __getattr__(name: str) -> object:
         if name not in _EXPORTS:

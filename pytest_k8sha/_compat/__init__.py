@@ -141,6 +141,8 @@ def _extend(module: ModuleType) -> None:
             setattr(module, attribute, value)
     if name in NAMES:
         _add_names(module, NAMES[name])
+    if name == "core.registry":
+        import_module(f"{__name__}.systems").read_earlier_files(module)
     restore(module, name)
 
 

@@ -17,7 +17,7 @@ class Subcommand:
     command: click.Command
 
 
-SUBCOMMANDS: ExtensionPoint[Subcommand] = ExtensionPoint("subcommands")
+SUBCOMMANDS: ExtensionPoint[Subcommand] = ExtensionPoint("Subcommand", Subcommand)
 
 
 class ExtensibleGroup(click.Group):

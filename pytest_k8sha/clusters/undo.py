@@ -72,7 +72,7 @@ class UndoHandler:
     handler: Way | OutOfClusterUndo
 
 
-UNDO_HANDLERS: ExtensionPoint[UndoHandler] = ExtensionPoint("undo_handlers")
+UNDO_HANDLERS: ExtensionPoint[UndoHandler] = ExtensionPoint("UndoHandler", UndoHandler)
 
 
 def begin(

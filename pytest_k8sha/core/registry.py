@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from types import FunctionType
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar, get_args, get_origin
 
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -18,6 +18,85 @@ ENTRY_POINT = "k8sha.systems"
 BUILT_IN = "pytest_k8sha.systems."
 
 T = TypeVar("T")
+
+TypeName = Literal[
+    "AddOnNamespace",
+    "AdmissionEngine",
+    "AlertSource",
+    "AutoscalerGenerator",
+    "BackgroundDeletion",
+    "CertificateIssuer",
+    "Check",
+    "ClaimSource",
+    "ConfigFormat",
+    "ContainerKiller",
+    "DatabaseOperator",
+    "DatastoreBackup",
+    "DefaultPermissions",
+    "DeploymentTool",
+    "DriftRule",
+    "DumpBucket",
+    "EnforcementSetting",
+    "Engine",
+    "ExemptingAnnotation",
+    "FailoverRemedies",
+    "FederationEngine",
+    "FileKind",
+    "FlowRelay",
+    "GracefulShutdown",
+    "IgnoredMetadata",
+    "IngressController",
+    "InternalImport",
+    "LedgerStore",
+    "LintRules",
+    "ManagedNamespace",
+    "ManagedService",
+    "ManifestAutoscaler",
+    "ManifestEngine",
+    "ManifestFormat",
+    "ManifestLinter",
+    "MechanismKind",
+    "MetricSource",
+    "NamespaceManager",
+    "NetworkAddon",
+    "NetworkComponent",
+    "NodeAutoscaler",
+    "NodeBoundPods",
+    "PackageFormat",
+    "PartitionBackend",
+    "PassiveResources",
+    "PostgresFamily",
+    "Provider",
+    "PublicBindings",
+    "RangeSource",
+    "ReadinessRule",
+    "RecordStore",
+    "ReleaseKind",
+    "ResourceFields",
+    "RestorePlanSection",
+    "RestorePlanValidator",
+    "RouteAPI",
+    "RouteHostCheck",
+    "RouteLinter",
+    "ServiceMesh",
+    "SidecarInjector",
+    "SingletonProgram",
+    "Subcommand",
+    "SwitchoverKind",
+    "TemplateHashLabel",
+    "TenancyModel",
+    "TextFormat",
+    "TlsHostFinder",
+    "UndoHandler",
+    "VirtualAddressSystem",
+    "WorkflowEngine",
+    "WorkloadKind",
+    "WorkloadOperator",
+    "WorkloadScaler",
+]
+"""The types that a system can provide. Each has one `ExtensionPoint`, next to the code that uses it."""
+
+TYPE_NAMES = frozenset(get_args(TypeName))
 
 
 @dataclass(frozen=True)
@@ -29,19 +108,53 @@ class ReadRule:
     suites: Sequence[str]
 
 
+@dataclass(frozen=True)
+class Lazy:
+    """Declares an item, or a list of items, whose module is imported only when it is needed.
+
+    ``type_name`` is the type of the items, or its name, which needs no import. ``target`` is ``MODULE:NAME``, where a
+    leading dot stands for the system's package: ``Lazy("Check", ".checks:CHECKS")``.
+    """
+
+    type_name: TypeName | type
+    target: str
+
+    def load(self, system: System) -> list[Any]:
+        """Imports the items. Raises `EnvironmentFailure` if that fails."""
+        module, _, name = self.target.partition(":")
+        try:
+            value = getattr(import_module(module, system.package), name)
+        except Exception as error:
+            raise EnvironmentFailure(
+                f"cannot load {name or module} of the system {system.name}: {error}",
+                value=system.package + self.target if module.startswith(".") else self.target,
+                remedy="upgrade or uninstall the package that provides it",
+            ) from error
+        return list(value) if isinstance(value, list | tuple) else [value]
+
+
 @dataclass(frozen=True, eq=False)
 class System:
     """An outside system, such as a database operator or a service mesh.
 
-    ``package`` is the ``__name__`` of its package, whose modules fill the extension points. ``reads`` goes into the
-    ClusterRole that ``k8sha rbac`` prints. ``namespaces`` are those of an add-on that the cluster depends on: faults
-    and workload checks leave them out unless the user names them.
+    ``package`` is the ``__name__`` of its package. ``provides`` lists what it adds, as values or as `Lazy`
+    declarations; the type of each says where it is used. ``reads`` goes into the ClusterRole that ``k8sha rbac``
+    prints. ``namespaces`` are those of an add-on that the cluster depends on: faults and workload checks leave them out
+    unless the user names them.
     """
 
     name: str
     package: str
     reads: Sequence[ReadRule] = field(default=(), kw_only=True)
     namespaces: Sequence[str] = field(default=(), kw_only=True)
+    provides: Sequence[object] = field(default=(), kw_only=True)
+
+    def __post_init__(self) -> None:
+        for name in map(_type_name, self.provides):
+            if name not in TYPE_NAMES:
+                raise UsageError(
+                    f"the system {self.name} provides an unknown type", value=name, allowed=sorted(TYPE_NAMES)
+                )
 
     @property
     def built_in(self) -> bool:
@@ -84,17 +197,24 @@ def systems() -> tuple[System, ...]:
 
 @dataclass(frozen=True)
 class ExtensionPoint(Generic[T]):
-    """A list that systems add to. For the point ``undo_handlers``, a system has the module ``undo_handlers.py`` with
-    the list ``UNDO_HANDLERS``. These modules are imported when the point is first read."""
+    """The items of one type that the installed systems provide. Lazy items are imported when the point is first read.
+
+    ``name`` is one of `TypeName`. Each item must be an ``item_type``: a class, a protocol, or ``type[...]`` of either.
+    """
 
     name: str
+    item_type: Any = object
 
     def __iter__(self) -> Iterator[T]:
         return (item for _, item in self.items())
 
     def items(self) -> Sequence[tuple[System, T]]:
-        """Each item with the system that provides it. Raises `EnvironmentFailure` if a module cannot be loaded."""
-        return _load(self.name)
+        """Each item with the system that provides it. Raises like `provided_by`."""
+        return _load(self)
+
+    def part(self, attribute: str) -> ExtensionPoint[Any]:
+        """A view of an optional attribute of the items. Its value is None, one item, or a list or tuple of items."""
+        return ExtensionPoint(f"{self.name}.{attribute}", self.item_type)
 
     def merged_with(self, extra: Iterable[T]) -> list[T]:
         """The items, then ``extra``. A user's item replaces that of a built-in system with the same ``name``, so that
@@ -106,25 +226,55 @@ class ExtensionPoint(Generic[T]):
 
     def of(self, selected: Iterable[System]) -> list[T]:
         """The items of some systems. The modules of the others are not imported."""
-        return [item for _, item in _import(self.name, selected)]
+        return [item for system in selected for item in self.provided_by(system)]
+
+    def provided_by(self, system: System) -> list[T]:
+        """The items of one system. Raises `EnvironmentFailure` if one cannot be loaded, or has another type."""
+        name, _, attribute = self.name.partition(".")
+        items = _resolve(system, [entry for entry in system.provides if _type_name(entry) == name])
+        for item in items:
+            if not _conforms(item, self.item_type):
+                raise EnvironmentFailure(
+                    f"the system {system.name} provides an item that does not have the declared type {name}",
+                    value=getattr(item, "__name__", type(item).__name__),
+                    remedy=f"correct `provides` in {system.package}, or upgrade or uninstall that package",
+                )
+        if attribute:
+            return [part for item in items for part in _resolve(system, _as_list(getattr(item, attribute, None)))]
+        return items
 
 
 @cache
-def _load(point: str) -> Sequence[tuple[System, Any]]:
-    return _import(point, systems())
+def _load(point: ExtensionPoint[Any]) -> Sequence[tuple[System, Any]]:
+    return tuple((system, item) for system in systems() for item in point.provided_by(system))
 
 
-def _import(point: str, selected: Iterable[System]) -> Sequence[tuple[System, Any]]:
-    items: list[tuple[System, Any]] = []
-    for system in selected:
-        module = f"{system.package}.{point}"
-        try:
-            if find_spec(module):
-                items += [(system, item) for item in getattr(import_module(module), point.upper())]
-        except Exception as error:
-            raise EnvironmentFailure(
-                f"cannot load {point.upper()} of the system {system.name}: {error}",
-                value=module,
-                remedy="upgrade or uninstall the package that provides it",
-            ) from error
-    return tuple(items)
+def _type_name(entry: object) -> str:
+    """Returns the name of the type that selects the extension point for an entry of `System.provides`."""
+    if isinstance(entry, Lazy):
+        return entry.type_name if isinstance(entry.type_name, str) else _type_name(entry.type_name)
+    if isinstance(entry, FunctionType):
+        return "Check"
+    bases = entry.__mro__ if isinstance(entry, type) else type(entry).__mro__
+    return next((base.__name__ for base in bases if base.__name__ in TYPE_NAMES), bases[0].__name__)
+
+
+def _as_list(value: object) -> list[Any]:
+    if isinstance(value, list | tuple):
+        return list(value)
+    return [] if value is None else [value]
+
+
+def _resolve(system: System, entries: Iterable[object]) -> list[Any]:
+    return [item for entry in entries for item in (entry.load(system) if isinstance(entry, Lazy) else [entry])]
+
+
+def _conforms(item: object, expected: Any) -> bool:
+    is_class = get_origin(expected) is type
+    if is_class:
+        [expected] = get_args(expected)
+    if is_class != isinstance(item, type) and expected is not object:
+        return False
+    if Protocol in expected.__bases__:
+        return all(hasattr(item, member) for member in vars(expected) if not member.startswith("_"))
+    return issubclass(item if isinstance(item, type) else type(item), expected)

@@ -45,7 +45,7 @@ class DatastoreBackup(Protocol):
         """Replaces the data of all members, including those that a fault has stopped."""
 
 
-DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint("datastore_backups")
+DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint("DatastoreBackup", DatastoreBackup)
 
 
 def _datastore(name: str) -> DatastoreBackup:

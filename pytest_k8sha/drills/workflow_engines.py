@@ -37,7 +37,7 @@ class WorkflowEngine:
     status: Callable[[Object], WorkflowStatus]
 
 
-WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint("workflow_engines")
+WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint("WorkflowEngine", WorkflowEngine)
 
 
 def engine_for(obj: Object) -> WorkflowEngine | None:

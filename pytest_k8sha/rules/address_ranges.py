@@ -95,7 +95,7 @@ class RangeSource:
     memberships: Callable[[Reader], Iterable[Membership]] = lambda _: ()
 
 
-ADDRESS_RANGES: ExtensionPoint[RangeSource] = ExtensionPoint("address_ranges")
+ADDRESS_RANGES: ExtensionPoint[RangeSource] = ExtensionPoint("RangeSource", RangeSource)
 
 
 def cluster_reader(cluster: Cluster) -> Reader:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 CheckFunction = Callable[..., Any]
 
-CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("checks")
+CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("Check")
 
 INDEX_FILE = "test_systems.py"
 """The file of each suite that holds the third-party checks."""

@@ -35,7 +35,7 @@ class DeploymentTool:
     """Whether it does so if the API server rejects the update as invalid. It gets the manifest and the live object."""
 
 
-DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("deployment_tools")
+DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("DeploymentTool", DeploymentTool)
 
 
 def managed_by(obj: Mapping[str, Any]) -> str:

@@ -113,7 +113,7 @@ class IgnoredMetadata:
     kind: str | None = None
 
 
-IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint("ignored_metadata")
+IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint("IgnoredMetadata", IgnoredMetadata)
 
 
 def group_of(api_version: str) -> str:

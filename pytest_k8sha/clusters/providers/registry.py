@@ -5,15 +5,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.base import Provider
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.clusters.providers.base import Progress, Provider
+    from pytest_k8sha.clusters.providers.base import Progress
 
-PROVIDERS: ExtensionPoint[Provider] = ExtensionPoint("providers")
+PROVIDERS: ExtensionPoint[Provider] = ExtensionPoint("Provider", Provider)
 
 
 class Registry:

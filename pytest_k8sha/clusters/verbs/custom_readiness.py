@@ -35,7 +35,7 @@ class ReadinessRule:
     evaluate: Callable[[Object], tuple[bool, str] | None] | None = None
 
 
-READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint("readiness_rules")
+READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint("ReadinessRule", ReadinessRule)
 
 _BUILT_IN = [ReadinessRule(GATEWAY_API, ["ReferenceGrant"])]
 

@@ -37,7 +37,7 @@ class PackageFormat:
     render: Callable[..., list[Manifest]]
 
 
-PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint("package_formats")
+PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint("PackageFormat", PackageFormat)
 
 
 def package_format(path: Path) -> PackageFormat | None:

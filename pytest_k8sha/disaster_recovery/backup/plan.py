@@ -249,7 +249,7 @@ class RestorePlanSection:
     description: str
 
 
-RESTORE_PLAN_SECTIONS: ExtensionPoint[RestorePlanSection] = ExtensionPoint("restore_plan_sections")
+RESTORE_PLAN_SECTIONS: ExtensionPoint[RestorePlanSection] = ExtensionPoint("RestorePlanSection", RestorePlanSection)
 
 if TYPE_CHECKING:
 
@@ -271,7 +271,7 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
     return cast("type[Plan]", model)
 
 
-RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint("restore_plan_validators")
+RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint("RestorePlanValidator")
 """Functions that validate the files that a plan refers to. They raise `FileProblems`."""
 
 

@@ -27,7 +27,7 @@ class VirtualAddressSystem:
     if_shared: str
 
 
-VIRTUAL_ADDRESSES: ExtensionPoint[VirtualAddressSystem] = ExtensionPoint("virtual_addresses")
+VIRTUAL_ADDRESSES: ExtensionPoint[VirtualAddressSystem] = ExtensionPoint("VirtualAddressSystem", VirtualAddressSystem)
 
 
 def systems_by_name() -> dict[str, VirtualAddressSystem]:

@@ -82,7 +82,7 @@ class DriftRule:
     """Its application kinds, as (API group, kind): see `optional_kinds`."""
 
 
-DRIFT_RULES: ExtensionPoint[DriftRule] = ExtensionPoint("drift_rules")
+DRIFT_RULES: ExtensionPoint[DriftRule] = ExtensionPoint("DriftRule", DriftRule)
 
 
 def optional_kinds() -> tuple[tuple[str, str], ...]:

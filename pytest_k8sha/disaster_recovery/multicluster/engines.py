@@ -126,7 +126,7 @@ def customize_for_cluster(manifest: Object, cluster: str, own: Iterable[ClusterO
     return customized
 
 
-FEDERATION_ENGINES: ExtensionPoint[Make] = ExtensionPoint("federation_engines")
+FEDERATION_ENGINES: ExtensionPoint[Make] = ExtensionPoint("FederationEngine", type[FederationEngine])
 """The engines of outside systems: classes that implement `FederationEngine` and take the clusters by name."""
 
 

@@ -142,4 +142,4 @@ class ManifestEngine:
     create: Callable[[Cluster], ChaosEngine]
 
 
-CHAOS_ENGINES: ExtensionPoint[ManifestEngine] = ExtensionPoint("chaos_engines")
+CHAOS_ENGINES: ExtensionPoint[ManifestEngine] = ExtensionPoint("ManifestEngine", ManifestEngine)

@@ -126,7 +126,7 @@ class ServiceMesh:
         return NotEvaluated(f"k8sha does not test {feature} with {self.name}")
 
 
-SERVICE_MESHES: ExtensionPoint[ServiceMesh] = ExtensionPoint("service_meshes")
+SERVICE_MESHES: ExtensionPoint[ServiceMesh] = ExtensionPoint("ServiceMesh", ServiceMesh)
 
 
 def installed(cluster: Cluster) -> list[ServiceMesh]:

@@ -32,7 +32,7 @@ class ManagedService:
     """The minimum number of API servers that the service guarantees; 0 if it states none."""
 
 
-MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint("managed_services")
+MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint("ManagedService", ManagedService)
 
 
 def find(cluster: Cluster) -> ManagedService | None:

@@ -106,7 +106,7 @@ class MetricSource:
     rules_on_cluster: Callable[[Cluster], list[DeclaredRule]]
 
 
-METRIC_SOURCES: ExtensionPoint[MetricSource] = ExtensionPoint("metric_sources")
+METRIC_SOURCES: ExtensionPoint[MetricSource] = ExtensionPoint("MetricSource", MetricSource)
 
 
 class MetricsServer(Part):

@@ -41,7 +41,7 @@ class ManifestLinter:
     """A sentence about this engine for the introduction of the rule reference."""
 
 
-CHAOS_LINTERS: ExtensionPoint[ManifestLinter] = ExtensionPoint("chaos_linters")
+CHAOS_LINTERS: ExtensionPoint[ManifestLinter] = ExtensionPoint("ManifestLinter", ManifestLinter)
 
 
 def load_schemas(folder: Path) -> Bundle:

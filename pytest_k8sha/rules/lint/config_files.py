@@ -34,7 +34,7 @@ class ConfigFormat:
     """The rule for a file that the system cannot read."""
 
 
-CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("config_formats")
+CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("ConfigFormat", ConfigFormat)
 
 
 def lint_file(text: Text) -> list[LintFinding] | None:

@@ -34,5 +34,5 @@ class ManifestAutoscaler:
     """Returns the autoscalers for a manifest, whose fields may have any type."""
 
 
-PASSIVE_RESOURCES: ExtensionPoint[PassiveResources] = ExtensionPoint("passive_resources")
-MANIFEST_AUTOSCALERS: ExtensionPoint[ManifestAutoscaler] = ExtensionPoint("manifest_autoscalers")
+PASSIVE_RESOURCES: ExtensionPoint[PassiveResources] = ExtensionPoint("PassiveResources", PassiveResources)
+MANIFEST_AUTOSCALERS: ExtensionPoint[ManifestAutoscaler] = ExtensionPoint("ManifestAutoscaler", ManifestAutoscaler)

@@ -46,9 +46,9 @@ class ResourceFields:
         return read_bundle(self._data, "").kinds
 
 
-RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint("resource_fields")
+RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint("ResourceFields", ResourceFields)
 
-FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("file_kinds")
+FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("FileKind", tuple)
 """The API group and kind of each document that a command-line tool reads, and that needs no name."""
 
 

@@ -17,7 +17,7 @@ class ReleaseKind:
     kind: str
 
 
-RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint("release_kinds")
+RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint("ReleaseKind", ReleaseKind)
 
 
 class _KindsByGroup(Mapping[str, tuple[str, ...]]):

@@ -83,7 +83,7 @@ class LintRules:
     """Rules by the API group and kind of their objects. The fields of a custom resource may have any type."""
 
 
-LINT_RULES: ExtensionPoint[LintRules] = ExtensionPoint("lint_rules")
+LINT_RULES: ExtensionPoint[LintRules] = ExtensionPoint("LintRules", LintRules)
 
 
 @cache

@@ -71,7 +71,7 @@ class TextFormat:
     """Finds a line that makes the rules skip a file, such as an include."""
 
 
-TEXT_FORMATS: ExtensionPoint[TextFormat] = ExtensionPoint("text_formats")
+TEXT_FORMATS: ExtensionPoint[TextFormat] = ExtensionPoint("TextFormat", TextFormat)
 
 
 def is_known_name(name: str) -> bool:

@@ -28,7 +28,7 @@ WORKLOADS = (
 CHANGEABLE = ("image", "labels", "annotations")
 """The mutable fields of a pod, as policy expressions name them."""
 
-ENFORCEMENT_SETTINGS: ExtensionPoint[str] = ExtensionPoint("enforcement_settings")
+ENFORCEMENT_SETTINGS: ExtensionPoint[str] = ExtensionPoint("EnforcementSetting", str)
 """The setting that makes a policy of an admission engine deny requests. Remedies quote it."""
 
 

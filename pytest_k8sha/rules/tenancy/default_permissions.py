@@ -30,7 +30,7 @@ class DefaultPermissions:
     """The first segment of the non-resource URLs that the distribution adds to API discovery."""
 
 
-DEFAULT_PERMISSIONS: ExtensionPoint[DefaultPermissions] = ExtensionPoint("default_permissions")
+DEFAULT_PERMISSIONS: ExtensionPoint[DefaultPermissions] = ExtensionPoint("DefaultPermissions", DefaultPermissions)
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ class PublicBindings:
     """The API group and resource of each review that all users may create for themselves."""
 
 
-PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint("public_bindings")
+PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint("PublicBindings", PublicBindings)
 
 
 class WithDistributions(Mapping[str, T]):

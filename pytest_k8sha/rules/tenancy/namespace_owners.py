@@ -28,7 +28,7 @@ OWNER_WORDS = ("tenant", "customer", "client", "team", "squad", "owner", "depart
 COMMON_ADD_ON_NAMESPACES = ("default", "monitoring", "logging", "external-secrets", "external-dns", "vault", "tekton-*")
 """Common namespaces of shared add-ons that no system declares."""
 
-ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("add_on_namespaces")
+ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOnNamespace", str)
 """The usual namespaces of a system, in which ``*`` matches any text. `k8sha tenants find` assigns them to the platform,
 unless a label names a tenant. Unlike `System.namespaces`, they are not excluded from faults and workload checks."""
 PROGRAM = re.compile(r".+-(operator|system|controller)")
@@ -87,7 +87,7 @@ class NamespaceManager:
     """How to keep such a user from relabelling their own namespaces. The manager would restore the permission."""
 
 
-NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint("namespace_managers")
+NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint("NamespaceManager", NamespaceManager)
 
 
 def is_add_on(namespace: str) -> bool:

@@ -39,7 +39,7 @@ class AdmissionEngine(Protocol):
         """Returns the rules of a policy that are enforced in the namespace with this metadata."""
 
 
-ADMISSION_ENGINES: ExtensionPoint[AdmissionEngine] = ExtensionPoint("admission_engines")
+ADMISSION_ENGINES: ExtensionPoint[AdmissionEngine] = ExtensionPoint("AdmissionEngine", AdmissionEngine)
 
 
 @dataclass(frozen=True)
@@ -52,7 +52,7 @@ class ExemptingAnnotation:
     remedy: str
 
 
-EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint("exempting_annotations")
+EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint("ExemptingAnnotation", ExemptingAnnotation)
 
 
 def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:

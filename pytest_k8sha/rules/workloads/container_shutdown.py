@@ -55,7 +55,7 @@ class GracefulShutdown:
     """Returns the seconds for which an image keeps serving without that flag; 0 for the image of another program."""
 
 
-GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("graceful_shutdowns")
+GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("GracefulShutdown", GracefulShutdown)
 
 
 @cache

@@ -42,7 +42,7 @@ class WorkloadKind:
     """Returns the names of the Services that select ``revision_label``, and may have no pods between releases."""
 
 
-WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint("workload_kinds")
+WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint("WorkloadKind", WorkloadKind)
 
 
 @cache

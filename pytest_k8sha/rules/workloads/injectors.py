@@ -25,7 +25,7 @@ class SidecarInjector:
     """The key and value of the label or annotation that keeps the proxy out of a pod."""
 
 
-SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("sidecar_injectors")
+SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("SidecarInjector", SidecarInjector)
 
 
 @cache

@@ -46,8 +46,8 @@ class FlowRelay(NetworkComponent):
     that cannot be read."""
 
 
-NETWORK_COMPONENTS: ExtensionPoint[NetworkComponent] = ExtensionPoint("network_components")
-FLOW_RELAYS: ExtensionPoint[FlowRelay] = ExtensionPoint("flow_relays")
+NETWORK_COMPONENTS: ExtensionPoint[NetworkComponent] = ExtensionPoint("NetworkComponent", NetworkComponent)
+FLOW_RELAYS: ExtensionPoint[FlowRelay] = ExtensionPoint("FlowRelay", FlowRelay)
 
 
 @dataclass(frozen=True)

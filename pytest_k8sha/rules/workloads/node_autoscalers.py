@@ -73,7 +73,7 @@ class NodeAutoscaler(ABC):
         return [pod for pod in self.inventory.pods_of(workload) if annotations_of(pod).get(key) == value]
 
 
-NODE_AUTOSCALERS: ExtensionPoint[type[NodeAutoscaler]] = ExtensionPoint("node_autoscalers")
+NODE_AUTOSCALERS: ExtensionPoint[type[NodeAutoscaler]] = ExtensionPoint("NodeAutoscaler", type[NodeAutoscaler])
 
 
 @cache

@@ -37,7 +37,7 @@ class WorkloadOperator:
     """The resources whose pods serve one node, and never move to another."""
 
 
-WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint("workload_operators")
+WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint("WorkloadOperator", WorkloadOperator)
 
 
 def kind_of(obj: Mapping[str, Any]) -> tuple[str, str]:

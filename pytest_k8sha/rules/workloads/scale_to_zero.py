@@ -56,8 +56,8 @@ class WorkloadScaler:
     """How to raise that bound, with the placeholder ``{replicas}``."""
 
 
-AUTOSCALER_GENERATORS: ExtensionPoint[AutoscalerGenerator] = ExtensionPoint("autoscaler_generators")
-WORKLOAD_SCALERS: ExtensionPoint[WorkloadScaler] = ExtensionPoint("workload_scalers")
+AUTOSCALER_GENERATORS: ExtensionPoint[AutoscalerGenerator] = ExtensionPoint("AutoscalerGenerator", AutoscalerGenerator)
+WORKLOAD_SCALERS: ExtensionPoint[WorkloadScaler] = ExtensionPoint("WorkloadScaler", WorkloadScaler)
 
 
 @dataclass(frozen=True)

@@ -28,7 +28,7 @@ class SingletonProgram:
         return image == self.image and (not self.subcommand or any(may_match))
 
 
-SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint("singleton_programs")
+SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint("SingletonProgram", SingletonProgram)
 
 
 def exemption(pod_spec: Object) -> str:

@@ -67,7 +67,7 @@ class CertificateIssuer(Protocol):
         """Returns None if the resource is Ready."""
 
 
-CERTIFICATE_ISSUERS: ExtensionPoint[CertificateIssuer] = ExtensionPoint("certificate_issuers")
+CERTIFICATE_ISSUERS: ExtensionPoint[CertificateIssuer] = ExtensionPoint("CertificateIssuer", CertificateIssuer)
 
 
 @dataclass(frozen=True)
@@ -129,7 +129,7 @@ class CertificateSources:
 
 
 TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] = ExtensionPoint(
-    "tls_host_finders"
+    "TlsHostFinder"
 )
 """Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
 

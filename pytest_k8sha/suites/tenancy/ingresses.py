@@ -26,9 +26,7 @@ if TYPE_CHECKING:
 
 API = "networking.k8s.io"
 
-ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint(
-    "route_host_checks"
-)
+ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint("RouteHostCheck")
 """Each checks that the routes of the first tenant cannot serve a host of the second."""
 
 

@@ -1,5 +1,9 @@
 """Support for Alertmanager."""
 
-from pytest_k8sha.extension import System
+from pytest_k8sha.extension import Lazy, System
 
-SYSTEM = System("Alertmanager", __name__)
+SYSTEM = System(
+    "Alertmanager",
+    __name__,
+    provides=[Lazy("AlertSource", ".alert_sources:ALERT_SOURCES"), Lazy("Check", ".checks:CHECKS")],
+)

@@ -1,7 +1,10 @@
 """Support for Antrea."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
-    "Antrea", __name__, reads=[ReadRule("crd.antrea.io", ["clusternetworkpolicies", "networkpolicies"], ["tenancy"])]
+    "Antrea",
+    __name__,
+    reads=[ReadRule("crd.antrea.io", ["clusternetworkpolicies", "networkpolicies"], ["tenancy"])],
+    provides=[Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
 )

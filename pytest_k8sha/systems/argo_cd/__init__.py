@@ -1,5 +1,15 @@
 """Support for the ApplicationSets of Argo CD. The system ``gitops`` recognizes the objects that Argo CD applies."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
-SYSTEM = System("Argo CD ApplicationSet", __name__, reads=[ReadRule("argoproj.io", ["applicationsets"], ["failover"])])
+SYSTEM = System(
+    "Argo CD ApplicationSet",
+    __name__,
+    reads=[ReadRule("argoproj.io", ["applicationsets"], ["failover"])],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
+    ],
+)

@@ -1,6 +1,6 @@
 """Support for Argo Workflows."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "argoproj.io"
 API_VERSION = f"{GROUP}/v1alpha1"
@@ -12,5 +12,10 @@ SYSTEM = System(
     reads=[
         ReadRule(GROUP, ["clusterworkflowtemplates", "cronworkflows", "workflowtemplates"], ["restore"]),
         ReadRule("", ["serviceaccounts"], ["restore"]),
+    ],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("WorkflowEngine", ".workflow_engines:WORKFLOW_ENGINES"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Cluster API."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "cluster.x-k8s.io"
 CONTROL_PLANE_GROUP = f"controlplane.{GROUP}"
@@ -13,4 +13,9 @@ SYSTEM = System(
         ReadRule(CONTROL_PLANE_GROUP, ["kubeadmcontrolplanes"], ["tenancy", "availability"]),
     ],
     namespaces=["capi-system", "capi-kubeadm-bootstrap-system", "capi-kubeadm-control-plane-system"],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
+    ],
 )

@@ -1,6 +1,6 @@
 """Support for Amazon EKS."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
     "Amazon EKS",
@@ -8,5 +8,9 @@ SYSTEM = System(
     reads=[
         ReadRule("networking.k8s.aws", ["applicationnetworkpolicies", "clusternetworkpolicies"], ["tenancy"]),
         ReadRule("vpcresources.k8s.aws", ["securitygrouppolicies"], ["tenancy"]),
+    ],
+    provides=[
+        Lazy("ManagedService", ".managed_services:MANAGED_SERVICES"),
+        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
     ],
 )

@@ -1,5 +1,9 @@
 """Support for etcd: the health of its members, its snapshots, and restores."""
 
-from pytest_k8sha.extension import System
+from pytest_k8sha.extension import Lazy, System
 
-SYSTEM = System("etcd", __name__)
+SYSTEM = System(
+    "etcd",
+    __name__,
+    provides=[Lazy("Check", ".checks:CHECKS"), Lazy("DatastoreBackup", ".datastore_backups:DATASTORE_BACKUPS")],
+)

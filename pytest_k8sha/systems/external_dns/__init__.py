@@ -1,7 +1,16 @@
 """Support for external-dns."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "externaldns.k8s.io"
 
-SYSTEM = System("external-dns", __name__, reads=[ReadRule(GROUP, ["dnsendpoints"], ["failover"])])
+SYSTEM = System(
+    "external-dns",
+    __name__,
+    reads=[ReadRule(GROUP, ["dnsendpoints"], ["failover"])],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("SingletonProgram", ".singleton_programs:SINGLETON_PROGRAMS"),
+    ],
+)

@@ -1,5 +1,5 @@
 """Support for Flagger."""
 
-from pytest_k8sha.extension import System
+from pytest_k8sha.extension import Lazy, System
 
-SYSTEM = System("Flagger", __name__)
+SYSTEM = System("Flagger", __name__, provides=[Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS")])

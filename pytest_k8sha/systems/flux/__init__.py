@@ -1,6 +1,6 @@
 """Support for Flux as a federation engine. The system ``gitops`` recognizes the objects that Flux applies."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
     "Flux",
@@ -9,5 +9,11 @@ SYSTEM = System(
         ReadRule("kustomize.toolkit.fluxcd.io", ["kustomizations"], ["failover"]),
         ReadRule("helm.toolkit.fluxcd.io", ["helmreleases"], ["failover"]),
         ReadRule("source.toolkit.fluxcd.io", ["gitrepositories"], ["failover"]),
+    ],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
     ],
 )

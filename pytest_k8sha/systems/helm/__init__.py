@@ -1,5 +1,12 @@
 """Support for Helm."""
 
-from pytest_k8sha.extension import System
+from pytest_k8sha.extension import Lazy, System
 
-SYSTEM = System("Helm", __name__)
+SYSTEM = System(
+    "Helm",
+    __name__,
+    provides=[
+        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
+        Lazy("PackageFormat", ".package_formats:PACKAGE_FORMATS"),
+    ],
+)

@@ -1,6 +1,6 @@
 """Support for the Hierarchical Namespace Controller."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "hnc.x-k8s.io"
 API_VERSION = f"{GROUP}/v1alpha2"
@@ -9,4 +9,16 @@ INHERITED_FROM = f"{GROUP}/inherited-from"
 
 _RESOURCES = ["hierarchicalresourcequotas", "hierarchyconfigurations", "hncconfigurations", "subnamespaceanchors"]
 
-SYSTEM = System("Hierarchical Namespace Controller", __name__, reads=[ReadRule(GROUP, _RESOURCES, ["tenancy"])])
+SYSTEM = System(
+    "Hierarchical Namespace Controller",
+    __name__,
+    reads=[ReadRule(GROUP, _RESOURCES, ["tenancy"])],
+    provides=[
+        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("NamespaceManager", ".namespace_managers:NAMESPACE_MANAGERS"),
+        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
+    ],
+)

@@ -1,6 +1,6 @@
 """Support for Karmada."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 POLICIES = [
     "propagationpolicies",
@@ -17,5 +17,12 @@ SYSTEM = System(
         ReadRule("cluster.karmada.io", ["clusters"], ["failover"]),
         ReadRule("policy.karmada.io", POLICIES, ["failover"]),
         ReadRule("work.karmada.io", ["resourcebindings", "clusterresourcebindings"], ["failover"]),
+    ],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("DriftRule", ".drift_rules:DRIFT_RULES"),
+        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for kcp."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 WORKSPACE, API_BINDING = ("tenancy.kcp.io", "Workspace"), ("apis.kcp.io", "APIBinding")
 
@@ -8,4 +8,9 @@ SYSTEM = System(
     "kcp",
     __name__,
     reads=[ReadRule(WORKSPACE[0], ["workspaces"], ["tenancy"]), ReadRule(API_BINDING[0], ["apibindings"], ["tenancy"])],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
+    ],
 )

@@ -1,5 +1,10 @@
 """Support for Kube-OVN."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
-SYSTEM = System("Kube-OVN", __name__, reads=[ReadRule("kubeovn.io", ["security-groups", "subnets"], ["tenancy"])])
+SYSTEM = System(
+    "Kube-OVN",
+    __name__,
+    reads=[ReadRule("kubeovn.io", ["security-groups", "subnets"], ["tenancy"])],
+    provides=[Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
+)

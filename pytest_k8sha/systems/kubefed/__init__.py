@@ -1,6 +1,6 @@
 """Support for KubeFed."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 FEDERATED = [
     f"federated{plural}"
@@ -14,5 +14,11 @@ SYSTEM = System(
         ReadRule("core.kubefed.io", ["kubefedclusters", "kubefedconfigs"], ["failover"]),
         ReadRule("scheduling.kubefed.io", ["replicaschedulingpreferences"], ["failover"]),
         ReadRule("types.kubefed.io", FEDERATED, ["failover"]),  # a FederatedSecret contains its values
+    ],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
     ],
 )

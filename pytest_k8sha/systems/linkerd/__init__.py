@@ -1,6 +1,6 @@
 """Support for Linkerd."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 POLICIES = ["authorizationpolicies", "serverauthorizations", "servers"]
 AUTHENTICATIONS = ["meshtlsauthentications", "networkauthentications"]
@@ -18,4 +18,11 @@ SYSTEM = System(
         ReadRule("discovery.k8s.io", ["endpointslices"], ["failover"]),
     ],
     namespaces=["linkerd"],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
+        Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
+        Lazy("SidecarInjector", ".sidecar_injectors:SIDECAR_INJECTORS"),
+    ],
 )

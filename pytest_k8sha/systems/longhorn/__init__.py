@@ -1,6 +1,6 @@
 """Support for Longhorn."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
     "Longhorn",
@@ -13,4 +13,9 @@ SYSTEM = System(
         )
     ],
     namespaces=["longhorn-system"],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS"),
+    ],
 )

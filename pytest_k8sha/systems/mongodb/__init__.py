@@ -1,5 +1,9 @@
 """Support for MongoDB."""
 
-from pytest_k8sha.extension import System
+from pytest_k8sha.extension import Lazy, System
 
-SYSTEM = System("MongoDB", __name__)
+SYSTEM = System(
+    "MongoDB",
+    __name__,
+    provides=[Lazy("Engine", ".database_engines:DATABASE_ENGINES"), Lazy("LintRules", ".lint_rules:LINT_RULES")],
+)

@@ -1,6 +1,6 @@
 """Support for Open Cluster Management."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
     "Open Cluster Management",
@@ -12,5 +12,11 @@ SYSTEM = System(
             ["failover"],
         ),
         ReadRule("work.open-cluster-management.io", ["manifestworkreplicasets", "manifestworks"], ["failover"]),
+    ],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
     ],
 )

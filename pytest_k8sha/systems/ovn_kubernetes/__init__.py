@@ -1,6 +1,6 @@
 """Support for OVN-Kubernetes."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
     "OVN-Kubernetes",
@@ -8,4 +8,5 @@ SYSTEM = System(
     reads=[
         ReadRule("k8s.ovn.org", ["clusteruserdefinednetworks", "egressfirewalls", "userdefinednetworks"], ["tenancy"])
     ],
+    provides=[Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
 )

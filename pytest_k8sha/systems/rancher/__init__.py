@@ -1,10 +1,23 @@
 """Support for Rancher."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "management.cattle.io"
 API_VERSION = f"{GROUP}/v3"
 QUOTA_LABEL = "resourcequota.management.cattle.io/default-resource-quota"
 """The label of the ResourceQuota and the LimitRange that a namespace gets from its project."""
 
-SYSTEM = System("Rancher", __name__, reads=[ReadRule(GROUP, ["projects"], ["tenancy"])])
+SYSTEM = System(
+    "Rancher",
+    __name__,
+    reads=[ReadRule(GROUP, ["projects"], ["tenancy"])],
+    provides=[
+        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("NamespaceManager", ".namespace_managers:NAMESPACE_MANAGERS"),
+        Lazy("ReleaseKind", ".release_kinds:RELEASE_KINDS"),
+        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
+    ],
+)

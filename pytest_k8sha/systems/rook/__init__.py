@@ -1,6 +1,6 @@
 """Support for Ceph by Rook."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 SYSTEM = System(
     "Ceph by Rook",
@@ -11,4 +11,5 @@ SYSTEM = System(
         )
     ],
     namespaces=["rook-ceph"],
+    provides=[Lazy("Check", ".checks:CHECKS"), Lazy("LintRules", ".lint_rules:LINT_RULES")],
 )

@@ -1,6 +1,6 @@
 """Support for Submariner."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
 GROUP = "submariner.io"
 
@@ -8,4 +8,11 @@ SYSTEM = System(
     "Submariner",
     __name__,
     reads=[ReadRule(GROUP, ["brokers", "clusters", "endpoints", "gateways", "submariners"], ["failover"])],
+    provides=[
+        Lazy("Check", ".checks:CHECKS"),
+        Lazy("InternalImport", ".internal_imports:INTERNAL_IMPORTS"),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
+        Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
+    ],
 )

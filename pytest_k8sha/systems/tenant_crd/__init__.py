@@ -1,5 +1,10 @@
 """Checks for the Tenant objects of the tenancy model ``tenant-crd``, which is part of the core."""
 
-from pytest_k8sha.extension import ReadRule, System
+from pytest_k8sha.extension import Lazy, ReadRule, System
 
-SYSTEM = System("Tenant CRD", __name__, reads=[ReadRule("multitenancy.example.com", ["tenants"], ["tenancy"])])
+SYSTEM = System(
+    "Tenant CRD",
+    __name__,
+    reads=[ReadRule("multitenancy.example.com", ["tenants"], ["tenancy"])],
+    provides=[Lazy("Check", ".checks:CHECKS")],
+)

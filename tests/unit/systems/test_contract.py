@@ -5,20 +5,21 @@ from __future__ import annotations
 import re
 from functools import cache
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from pkgutil import walk_packages
 
 import pytest
 
+from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.cli import catalog
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.registry import ExtensionPoint, System, systems
+from pytest_k8sha.core.registry import TYPE_NAMES, ExtensionPoint, Lazy, System, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
+from pytest_k8sha.rules.system_checks import CHECKS
 from tests import example_system
-from tests.unit.test_architecture import MODULES
+from tests.unit.test_architecture import NAMES
 
 
 @pytest.fixture(params=sorted({example_system.PACKAGE, *(system.package for system in systems())}))
@@ -29,8 +30,14 @@ def system(request: pytest.FixtureRequest) -> System:
 
 
 @cache
-def extension_points() -> set[str]:
-    return {name for path in MODULES for name in re.findall(r'ExtensionPoint\(\s*"(\w+)"', path.read_text())}
+def extension_points() -> list[ExtensionPoint[object]]:
+    """Each point, as the module that defines it has it."""
+    return [
+        getattr(import_module(name), constant)
+        for name, path in NAMES.items()
+        for constant in re.findall(r"^(\w+): ExtensionPoint\[.*\] = ExtensionPoint\(", path.read_text(), re.MULTILINE)
+        if "._compat" not in name
+    ]
 
 
 @cache
@@ -39,19 +46,32 @@ def checks_with_mutants(fixtures: Path) -> set[str]:
 
 
 def checks_of(system: System) -> list[CheckSpec]:
-    specs = [spec_of(function) for owner, function in ExtensionPoint("checks").items() if owner is system]
+    specs = [spec_of(function) for function in CHECKS.provided_by(system)]
     assert None not in specs, "CHECKS contains a function without @check"
     return [spec for spec in specs if spec]
 
 
-def test_modules_load(system: System) -> None:
-    """Each module imports, and one that is named after an extension point has that point's list."""
+def test_each_type_has_one_extension_point() -> None:
+    assert sorted(point.name for point in extension_points()) == sorted(TYPE_NAMES)
+
+
+def test_all_that_a_system_declares_loads(system: System) -> None:
+    """Each module imports, each lazy target has items, and each item has the declared type."""
     for module in walk_packages(import_module(system.package).__path__, f"{system.package}."):
         import_module(module.name)
+    assert [entry for entry in system.provides if isinstance(entry, Lazy) and not entry.load(system)] == []
     for point in extension_points():
-        if find_spec(f"{system.package}.{point}"):
-            items = [item for owner, item in ExtensionPoint(point).items() if owner is system]
-            assert items, f"{point.upper()} is empty"
+        point.provided_by(system)
+
+
+def test_no_module_is_left_undeclared(system: System) -> None:
+    """A module that is named like an extension point of earlier releases contributes to that point."""
+    for name in POINTS:
+        items = ExtensionPoint(name).provided_by(system)
+        if system.fixtures.with_name(f"{name}.py").exists():
+            listed = getattr(import_module(f"{system.package}.{name}"), name.upper(), items)
+            assert items, f"{name}.py is not declared in `provides`"
+            assert [item for item in listed if item not in items] == []
 
 
 def test_each_check_has_a_mutant(system: System) -> None:

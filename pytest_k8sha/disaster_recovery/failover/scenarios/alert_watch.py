@@ -34,7 +34,7 @@ class AlertSource:
     watch: Callable[[Alerts, Path], AbstractContextManager[AlertWatcher]]
 
 
-ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint("alert_sources")
+ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint("AlertSource", AlertSource)
 
 
 def watch_alerts(alerts: Alerts, folder: Path) -> AbstractContextManager[AlertWatcher]:

@@ -49,7 +49,7 @@ class PartitionBackend:
     create: Callable[[Cluster], Partitioner | None]
 
 
-PARTITION_BACKENDS: ExtensionPoint[PartitionBackend] = ExtensionPoint("partition_backends")
+PARTITION_BACKENDS: ExtensionPoint[PartitionBackend] = ExtensionPoint("PartitionBackend", PartitionBackend)
 
 
 class _ProviderPartitioner:

@@ -44,7 +44,7 @@ class ContainerKiller:
     kill: Callable[[Cluster, Object, str], None]
 
 
-CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint("container_killers")
+CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint("ContainerKiller", ContainerKiller)
 
 
 def container_killer_of(cluster: Cluster) -> ContainerKiller | None:

@@ -8,15 +8,16 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.tenancy.tenant import TenancyModel
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
-TENANCY_MODELS: ExtensionPoint[TenancyModel] = ExtensionPoint("tenancy_models")
+TENANCY_MODELS: ExtensionPoint[TenancyModel] = ExtensionPoint("TenancyModel", TenancyModel)
 
 DEFAULT = "namespace"
 """The model of tenants that do not specify one."""

@@ -61,7 +61,7 @@ class NetworkAddon:
         return bool(kind.group) and kind.group in {self.group, self.aggregated_group}
 
 
-NETWORK_ADDONS: ExtensionPoint[NetworkAddon] = ExtensionPoint("network_addons")
+NETWORK_ADDONS: ExtensionPoint[NetworkAddon] = ExtensionPoint("NetworkAddon", NetworkAddon)
 
 
 def specs(obj: Object) -> list[Object]:

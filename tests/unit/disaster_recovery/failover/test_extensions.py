@@ -11,6 +11,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.subcommands import ExtensibleGroup, Subcommand
 from pytest_k8sha.core import registry
@@ -49,8 +50,8 @@ BALANCER = plans.MechanismKind("balancer", BalancerSettings, Balancer, validate=
 def provide(monkeypatch: pytest.MonkeyPatch) -> Provide:
     """Adds items to an extension point, as an installed system would."""
     load, system, added = registry._load, registry.System("Balancer", "k8sha_balancer"), dict[str, Any]()
-    monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *added.get(point, ())])
-    return lambda point, *items: added.update({point: [(system, item) for item in items]})
+    monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *added.get(point.name, ())])
+    return lambda point, *items: added.update({POINTS[point]: [(system, item) for item in items]})
 
 
 def write_plan(folder: Path, **mechanism: Any) -> Path:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.faults.chaos import files
@@ -43,7 +44,8 @@ def example_system(monkeypatch: pytest.MonkeyPatch) -> None:
         "chaos_linters": [ManifestLinter("example.com", [NO_DURATION], check)],
     }
     load, system = registry._load, registry.System("Example", "example")
-    monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *((system, i) for i in added.get(point, []))])
+    items = {POINTS[name]: [(system, item) for item in listed] for name, listed in added.items()}
+    monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *items.get(point.name, [])])
 
 
 def test_its_manifest_is_loaded_and_gets_its_engine(tmp_path: Path) -> None:
