@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Observation
@@ -231,7 +231,7 @@ class Experiment:
             with self.running():
                 yield self
         except NotRecovered as error:
-            judge.unsure(f"experiment {self.order.name}", str(error))
+            judge.unsure(ObjectRef.for_name(f"experiment {self.order.name}"), str(error))
 
     def hold(self, seconds: float) -> None:
         """Keeps the fault in place for ``seconds``. Raises `Aborted` if the abort condition is true or has no data."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.probes import summary
@@ -119,7 +119,7 @@ class Trial:
         say("waiting for the service to recover")
         timeout = max(experiment.spec.recover_within for experiment in self.orders)
         for error in Measurement([probe]).await_recovery(timeout):
-            judge.unsure(f"recovery of {probe.target.name}", str(error))
+            judge.unsure(ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error))
         if probe.objective is not None:
             probe.judge(judge)
         else:  # no objective, but the timeline is still recorded
@@ -168,7 +168,7 @@ def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
     with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
         clock.pause(seconds)
     outage = baseline.outage()
-    subject = f"{probe.target.name} without a fault"
+    subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
     # The control run has no fault, so recovery clauses do not apply.
     clauses = tuple(c for c in probe.objective.clauses if c.figure != "recovery") if probe.objective else ()
     judgements = outage.judgements(Objective(clauses)) if clauses else []
@@ -178,7 +178,7 @@ def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
                 judge.unsure(subject, f"it misses its objective even without a fault: {judgement}")
         if outage.broken or outage.never_up:
             judge.unsure(subject, outage.broken or "it never answered")
-        judge.timelines.append(summary.summary(baseline, outage, subject, judgements))
+        judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
     return outage
 
 

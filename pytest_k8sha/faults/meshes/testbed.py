@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller, summary
 from pytest_k8sha.faults.meshes.mesh import APP, CALLERS, VERSION, MeshService, installed
 from pytest_k8sha.faults.probes import traffic_thresholds
@@ -52,7 +52,7 @@ def run_trial(cluster: Cluster, judge: Judge, limit: float, trial: Callable[[Tes
         except NotEvaluated as reason:
             judge.skip(mesh.name, str(reason))
         except K8shaError as error:
-            judge.unsure(mesh.name, str(error))
+            judge.unsure(ObjectRef.for_name(mesh.name), str(error))
 
 
 def settle(observe: Callable[[], T], accept: Callable[[T], bool], limit: float) -> T:

@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock, processes, temporary
 from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
+from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.objective import FASTEST, Objective
 from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
@@ -224,14 +226,16 @@ class Probe:
             describe=lambda now: f"{len(now[0])} successes in a row; {self._last()}",
         )
 
-    def judge(self, judge: Judge, subject: object = "", *, name: str = "") -> None:
-        """Reports the findings and measurements for the probe's objective, and the timeline.
+    def judge(self, judge: Judge, subject: object = "", *, name: str = "", about: object = None) -> None:
+        """Reports the findings and measurements for the probe's objective, and the timeline. ``subject``, ``name`` and
+        ``about`` are as for `Judge.bad`; the subject defaults to the target.
 
         Raises `UsageError` if the probe has no objective.
         """
         from pytest_k8sha.faults.probes.summary import judge as by
 
-        by(self, self.outage(), judge, str(subject or self.target.name), name=name)
+        subject = subject or ObjectRef.for_name(self.target.name)
+        by(self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject))
 
     def _start(self, stack: ExitStack) -> None:
         config = stack.enter_context(self.target.opened(self.rate))

@@ -19,6 +19,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, TransportError, WaitTimeout
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.interval import Interval
 
@@ -55,6 +56,7 @@ ESSENTIAL: Mapping[str, frozenset[str]] = {
 
 _LINE = re.compile(r"^\[(?P<sign>[+-])\](?P<name>\S+) (?P<said>.*)$", re.MULTILINE)
 _TIMEOUT = 10.0
+_API_SERVERS = ObjectRef.for_name("kube-apiserver")
 
 
 @dataclass(frozen=True)
@@ -64,6 +66,10 @@ class Endpoint:
     address: str
     port: int
     url: str
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(str(self))
 
     def __str__(self) -> str:
         return f"API server {self.address}:{self.port}"
@@ -198,6 +204,7 @@ def judge_health(
                     str(answer),
                     rule=rule,
                     remedy="check the kube-apiserver of that member, or remove the endpoint from default/kubernetes",
+                    about=endpoint,
                     code="api-server-unreachable",
                 )
                 continue
@@ -214,6 +221,7 @@ def judge_health(
                     "read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
                     "certificates, a poststarthook to an incomplete start"
                 ),
+                about=endpoint,
                 code="health-check-failed:" + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
             )
 
@@ -235,6 +243,7 @@ def judge_number(servers: list[Endpoint]) -> Iterator[Finding]:
         f"API servers: {len(servers)} in default/kubernetes: {listed}",
         rule=f"{MIN_MEMBERS} API servers or more, so that one can fail",
         remedy=f"add control-plane members until there are {MIN_MEMBERS}, each with its API server and etcd",
+        about=_API_SERVERS,
         name="kube-apiserver",
         code=f"too-few-api-servers:{len(servers)}",
     )
@@ -310,7 +319,7 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             fresh.append(lease)
             skew = ahead(lease, now)
             renewal = f"{skew or f'renewed {seconds:.0f} s ago'}{_host(lease)}"
-            yield (Finding.inconclusive if skew else Finding.passed)(f"Lease {name}", renewal)
+            yield (Finding.inconclusive if skew else Finding.passed)(f"Lease {name}", renewal, about=lease)
             continue
         renewal = "never renewed" if seconds is None else f"last renewed {seconds:.0f} s ago"
         yield Finding.failed(
@@ -321,6 +330,7 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
                 "start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
                 f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`"
             ),
+            about=lease,
             code="lease-expired",
         )
     peers = {_peer(lease) for lease in fresh}
@@ -338,7 +348,7 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
     for lease in fresh:
         if paired and _peer(lease) not in listed:
             yield Finding.failed(
-                f"API server {_peer(lease)}",
+                ObjectRef.for_name(f"API server {_peer(lease)}"),
                 f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it",
                 rule="every running API server is an endpoint of default/kubernetes",
                 remedy="check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)",
@@ -350,6 +360,7 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             f"{len(servers)} endpoints in default/kubernetes, {len(fresh)} fresh Leases",
             rule="there are as many fresh Leases as API servers",
             remedy="find the API server without a Lease (feature gate APIServerIdentity off, or one host name for two)",
+            about=_API_SERVERS,
             name="kube-apiserver",
             code="lease-count-mismatch",
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.control_plane import LEASE_SECONDS, OPENSHIFT, age, ahead
 
 if TYPE_CHECKING:
@@ -15,12 +16,13 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
     """Checks that each leader is elected, renews in time, and would be replaced after 15 s without a renewal. Durations
     that an ``operator`` sets, and users cannot change, are not evaluated."""
     for name, lease in leases.items():
+        component, related = ObjectRef.for_name(name), [lease] if lease else []
         if lease is None and operator:
-            yield Finding.skipped(name, f"{operator} runs it, and does not expose its Lease")
+            yield Finding.skipped(component, f"{operator} runs it, and does not expose its Lease")
             continue
         if lease is None:
             yield Finding.failed(
-                name,
+                component,
                 (
                     f"there is no Lease kube-system/{name}: it is not running, or runs without leader election, so a "
                     "second instance would duplicate its work instead of standing by"
@@ -31,7 +33,7 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
             )
             continue
         if renewal := ahead(lease, now):
-            yield Finding.inconclusive(name, renewal)
+            yield Finding.inconclusive(component, renewal, related=related)
             continue
         spec = lease.get("spec") or {}
         holder, duration = spec.get("holderIdentity") or "", int(spec.get("leaseDurationSeconds") or 0)
@@ -45,7 +47,7 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
         set_by = operator or ("OpenShift" if lease["metadata"].get("namespace") == OPENSHIFT else "")
         if duration > LEASE_SECONDS and set_by and not problems:
             reason = f"{holder} leads; {set_by} sets the lease duration to {duration} s, and users cannot change that"
-            yield Finding.skipped(name, reason)
+            yield Finding.skipped(component, reason, related=related)
             continue
         if duration > LEASE_SECONDS and not set_by:
             problems.append(
@@ -56,12 +58,13 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
             )
         yield Finding.that(
             not problems,
-            name,
+            component,
             (
                 "; ".join(problem for problem, _ in problems)
                 or f"{holder} leads, renewed {seconds:.0f} s ago, lease of {duration} s"
             ),
             rule=f"a leader renews its Lease, and is replaced after {LEASE_SECONDS} s without a renewal",
             remedy="; ".join(fix for _, fix in problems),
+            related=related,
             code="lease-duration-too-long" if leading else "no-leader",
         )

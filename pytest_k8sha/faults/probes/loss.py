@@ -9,6 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome
@@ -186,7 +187,7 @@ def judged(judge: Judge, loss: Loss, inject: Interval, most: float, *, remedy: s
     """Checks that a recovery lost at most ``most`` seconds of writes and altered nothing. ``inject`` is when the fault
     began, on the monotonic clock."""
     unaltered(judge, loss)
-    within(judge, "RPO", loss.rpo(inject), most, remedy)
+    within(judge, "RPO", loss.rpo(inject), most, remedy, about=ObjectRef.for_name("RPO"))
 
 
 def unaltered(judge: Judge, loss: Loss) -> None:
@@ -200,6 +201,7 @@ def unaltered(judge: Judge, loss: Loss) -> None:
         "what came back",
         seen=str(loss),
         remedy="a rollback to an earlier state cannot explain this: compare the copies of the data",
+        about=ObjectRef.for_name("ledger"),
         name="ledger",
         code="data-altered",
     )

@@ -43,9 +43,9 @@ class Probe(Protocol):
     started: str
 
 
-def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str = "") -> None:
-    """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` is as for
-    `Judge.bad`.
+def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str = "", about: object = None) -> None:
+    """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` and ``about``
+    are as for `Judge.bad`.
 
     Raises `UsageError` if the probe has no objective.
     """
@@ -57,17 +57,18 @@ def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str
         label = f"{subject}: {judgement.clause.figure}" if len(judgements) > 1 else subject
         description = f"{judgement}; {outages}"
         if judgement.verdict is Verdict.PASSED:
-            judge.ok(label, description)
+            judge.ok(label, description, about=about)
         elif judgement.verdict is Verdict.FAILED:
             judge.bad(
                 label,
                 seen=description,
                 rule=f"{judgement.clause.text}, for {subject}",
+                about=about,
                 name=name or subject,
                 code=f"objective-missed:{judgement.clause.figure}",
             )
         else:
-            judge.unsure(label, description)
+            judge.unsure(label, description, about=about)
         factor = 100 if judgement.clause.unit == "%" else 1
         lo, hi = judgement.value.lo * factor, judgement.value.hi * factor
         judge.measure(f"{judgement.clause.figure} of {subject}", hi, judgement.clause.unit, lo, hi)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.objective import Clause
 
@@ -34,18 +34,19 @@ def within(
     *,
     name: str = "",
     code: str = "objective-exceeded",
+    about: object = None,
 ) -> None:
-    """Checks a duration against its objective, and records it as a measurement. ``name`` and ``code`` are as for
-    `Judge.bad`."""
+    """Checks a duration against its objective, and records it as a measurement. ``name``, ``code`` and ``about`` are
+    as for `Judge.bad`."""
     judge.measure(subject, value.hi, "s", value.lo, value.hi)
     description = f"{value} s, the objective is {most:g} s"
     match verdict(value, most):
         case Verdict.PASSED:
-            judge.ok(subject, description)
+            judge.ok(subject, description, about=about)
         case Verdict.FAILED:
-            judge.bad(subject, seen=description, remedy=remedy, name=name, code=code)
+            judge.bad(subject, seen=description, remedy=remedy, name=name, code=code, about=about)
         case _:
-            judge.unsure(subject, f"{description}: the measurement is too coarse to tell")
+            judge.unsure(subject, f"{description}: the measurement is too coarse to tell", about=about)
 
 
 def in_time(judge: Judge, took: Interval, objectives: Objectives) -> None:
@@ -57,18 +58,28 @@ def in_time(judge: Judge, took: Interval, objectives: Objectives) -> None:
         objectives.rto,
         "restore less data, restore parts in parallel, or relax the RTO",
         name="restore",
+        about=ObjectRef.for_name("restore"),
     )
 
 
 def check_age(
-    judge: Judge, subject: str, created: Interval, now: Interval, most: float, remedy: str = "", *, name: str = ""
-) -> None:  # noqa: PLR0913, RUF100
+    judge: Judge,
+    subject: str,
+    created: Interval,
+    now: Interval,
+    most: float,
+    remedy: str = "",
+    *,
+    name: str = "",
+    about: object = None,
+) -> None:
     """Checks the age of a backup, snapshot or copy. ``created`` bounds its creation time and ``now`` the current time
     on the same clock, both in epoch seconds. A timestamp in the future fails: it could make an old backup look
     fresh."""
     if created.lo > now.hi:
         ahead = f"its timestamp is {created.lo - now.hi:.0f} s newer than now: a clock or the backup is wrong"
-        judge.bad(subject, seen=ahead, remedy="synchronize the clocks with NTP", name=name, code="timestamp-in-future")
+        remedy = "synchronize the clocks with NTP"
+        judge.bad(subject, seen=ahead, remedy=remedy, name=name, code="timestamp-in-future", about=about)
         return
     age = Interval(now.lo - created.hi, now.hi - created.lo).at_least(0.0)
-    within(judge, subject, age, most, remedy, name=name, code="backup-too-old")
+    within(judge, subject, age, most, remedy, name=name, code="backup-too-old", about=about)

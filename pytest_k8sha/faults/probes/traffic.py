@@ -138,7 +138,7 @@ class Traffic:
         unserved = [workload for workload in affected if str(workload) not in served]
         report = judge.skip if len(unserved) < len(affected) else judge.unsure
         for workload in unserved:
-            report(f"users of {workload}", NO_FRONT)
+            report(f"users of {workload}", NO_FRONT, about=workload)
 
     def judge_open(self, judge: Judge) -> None:
         """Reports the reason for each Service that got no requests."""

@@ -78,6 +78,7 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
             "; ".join(problem.observation for problem in problems) or _range(scaler),
             rule="an autoscaler has a target, a minimum of 2, a maximum above it, and requests to measure against",
             remedy="; ".join(remedies.for_autoscaler(scaler, problem.remedy) for problem in problems),
+            related=[workload] if (workload := _workload(inventory, scaler)) else [],
             field=problems[0].field if problems else "",
             code=code_of("autoscaler", (problem.code for problem in problems)),
         )

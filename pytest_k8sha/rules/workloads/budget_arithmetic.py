@@ -25,6 +25,12 @@ def desired_healthy(budget: Mapping[str, Any], expected: int) -> int:
     return expected if spec.get("minAvailable") is None else scaled(spec["minAvailable"], expected, up=True)
 
 
+def bound_field(budget: Mapping[str, Any]) -> str:
+    """Returns the path of the field that limits evictions; ``spec`` if the budget has none."""
+    spec = budget.get("spec") or {}
+    return next((f"spec.{name}" for name in ("maxUnavailable", "minAvailable") if spec.get(name) is not None), "spec")
+
+
 def bound(budget: Mapping[str, Any]) -> str:
     """Returns the ``minAvailable`` or ``maxUnavailable`` of a budget, as written."""
     spec = budget.get("spec") or {}

@@ -5,13 +5,20 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import operators, remedies, unmanaged_pods
-from pytest_k8sha.rules.workloads.budget_arithmetic import bound, counts, desired_healthy, selected_replicas
+from pytest_k8sha.rules.workloads.budget_arithmetic import (
+    bound,
+    bound_field,
+    counts,
+    desired_healthy,
+    selected_replicas,
+)
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
@@ -21,8 +28,9 @@ from pytest_k8sha.rules.workloads.objects import owner_of
 from pytest_k8sha.rules.workloads.updates import rollout
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
@@ -61,7 +69,7 @@ def coverage(inventory: Inventory) -> Iterator[Finding]:
         elif budgets:
             covered = sum(map(bool, of_pods))
             some = f", for {covered} of its {len(pods)} pods" if covered < len(pods) else ""
-            yield Finding.passed(workload, f"PodDisruptionBudget {_names(budgets)}{some}")
+            yield Finding.passed(workload, f"PodDisruptionBudget {_names(budgets)}{some}", related=budgets)
         elif inventory.wanted(workload) < 2:
             reason = "one replica: a budget could only block every drain (see AVL-WRK-001)"
             yield Finding.skipped(workload, reason)
@@ -70,8 +78,12 @@ def coverage(inventory: Inventory) -> Iterator[Finding]:
     yield from unmanaged_pods.left_out(inventory)
 
 
-def _names(budgets: list[Object]) -> str:
-    return ", ".join(budget["metadata"]["name"] for budget in budgets[:_LISTED]) + (", …" if budgets[_LISTED:] else "")
+def _names(budgets: list[Object], describe: Callable[[Object], str] = name_of) -> str:
+    return ", ".join(map(describe, budgets[:_LISTED])) + (", …" if budgets[_LISTED:] else "")
+
+
+def _with_selector(budget: Object) -> str:
+    return f"{name_of(budget)} (selects {text(budget.get('spec', {}).get('selector'))})"
 
 
 def _overlap(workload: Workload, budgets: list[Object]) -> Finding:
@@ -82,30 +94,22 @@ def _overlap(workload: Workload, budgets: list[Object]) -> Finding:
         f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500",
         rule=_ONE_BUDGET,
         remedy=f"delete all but one of {names}, or make their spec.selector disjoint{keep}",
+        related=budgets,
         code="overlapping-budgets",
     )
 
 
 def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
-    other_budgets = inventory.indexes.budgets[workload.namespace]
-    unrelated = [
-        f"{b['metadata']['name']} (selects {text(b.get('spec', {}).get('selector'))})" for b in other_budgets[:_LISTED]
-    ]
-    near = f"; the budgets of the namespace select other pods: {', '.join(unrelated)}" if unrelated else ""
+    cause = observation = "no PodDisruptionBudget matches its pods"
+    if others := inventory.indexes.budgets[workload.namespace]:
+        observation += f"; the budgets of the namespace select other pods: {_names(others, _with_selector)}"
     # The disruption controller cannot evaluate maxUnavailable for pods whose owner has no scale subresource.
     limit = f"minAvailable: {inventory.wanted(workload) - 1}" if workload.derived else "maxUnavailable: 1"
     selector = text({"matchLabels": workload.labels})
     remedy = f"add a PodDisruptionBudget whose spec.selector matches {selector}, with spec.{limit}"
     if operator := workload.operator:
         remedy = f"enable the PodDisruptionBudget of {operator['kind']} {operator['name']}; if it has none, {remedy}"
-    return Finding.failed(
-        workload,
-        f"no PodDisruptionBudget matches its pods{near}" + (", …" if other_budgets[_LISTED:] else ""),
-        rule=_ONE_BUDGET,
-        remedy=remedy,
-        cause="no PodDisruptionBudget matches its pods",
-        code="missing-budget",
-    )
+    return Finding.failed(workload, observation, rule=_ONE_BUDGET, remedy=remedy, cause=cause, code="missing-budget")
 
 
 @check(
@@ -124,19 +128,19 @@ def check_satisfiable(inventory: Inventory, judge: Judge) -> None:
 def satisfiable(inventory: Inventory) -> Iterator[Finding]:
     """Each budget allows at least one eviction, and keeps at least one pod. Raises `NotEvaluated` without a budget."""
     require(inventory.budgets, "PodDisruptionBudget")
-    unmanaged: dict[str, dict[str, None]] = {}
-    for name, pods in unmanaged_pods.groups(inventory).items():
+    unmanaged: dict[str, dict[ObjectRef, None]] = {}
+    for owner, pods in unmanaged_pods.by_owner(inventory).items():
         for budget in (budget for pod in pods for budget in inventory.budgets_of_pod(pod)):
-            unmanaged.setdefault(subject(budget), {})[name] = None
+            unmanaged.setdefault(subject(budget), {})[owner] = None
     for budget in inventory.budgets:
         matched = inventory.selected_by(budget)
-        names = ", ".join([str(workload) for workload in matched] or [*unmanaged.get(subject(budget), {})])
-        if names and (reason := _uncountable(inventory, budget, matched)):
-            yield _sync_failed(budget, names, reason)
+        owners = list(unmanaged.get(subject(budget), ()))
+        if (matched or owners) and (reason := _uncountable(inventory, budget, matched)):
+            yield _sync_failed(budget, matched or owners, reason)
         elif matched:
-            yield _of_workloads(inventory, budget, names)
-        elif names:
-            yield _counted(budget, names)
+            yield _of_workloads(inventory, budget)
+        elif owners:
+            yield _counted(budget, owners)
         else:
             yield Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
 
@@ -148,26 +152,24 @@ def drain_handling(inventory: Inventory, budget: Object) -> str:
     return operators.drain_handling(owner_of(budget)) if redundant else ""
 
 
-def _of_workloads(inventory: Inventory, budget: Object, names: str) -> Finding:
+def _of_workloads(inventory: Inventory, budget: Object) -> Finding:
     workloads, (selected, stay) = inventory.selected_by(budget), counts(inventory, budget)
-    result = _satisfiable(budget, names, selected, stay)
+    result = _satisfiable(budget, workloads, selected, stay)
     if any(workload.derived for workload in workloads):  # maxUnavailable needs an owner with a scale subresource
         result = replace(result, remedy=remedies.for_object(budget, f"set spec.minAvailable: {max(1, selected - 1)}"))
     if selected > stay:
         return result
     if handling := drain_handling(inventory, budget):
-        return Finding.skipped(result.subject, f"{result.seen} by eviction alone; {handling}")
+        return Finding.skipped(budget, f"{result.seen} by eviction alone; {handling}", related=workloads)
     total, owner = sum(map(inventory.wanted, workloads)), owner_of(budget)
     if total == 1:
+        if not workloads[0].operator:
+            return result
         remedy = remedies.for_workload(workloads[0], "set spec.replicas: 2 or more")
-        return (
-            replace(result, remedy=f"{remedy}; or remove the budget, and accept an outage at each drain")
-            if workloads[0].operator
-            else result
-        )
+        return replace(result, remedy=f"{remedy}; or remove the budget, and accept an outage at each drain")
     if owner and (selected < total or any(workload.derived for workload in workloads)):
         reason = f"{result.seen}, unless the operator of {owner.get('kind')} {owner.get('name')} moves the pod first"
-        return Finding.inconclusive(result.subject, reason)
+        return Finding.inconclusive(budget, reason, related=workloads)
     if selected < total:
         remedy = (
             f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
@@ -177,24 +179,25 @@ def _of_workloads(inventory: Inventory, budget: Object, names: str) -> Finding:
     return result
 
 
-def _satisfiable(budget: Object, names: str, expected: int, stay: int) -> Finding:
-    allowed = expected - stay
+def _satisfiable(budget: Object, owners: Sequence[Workload | ObjectRef], expected: int, stay: int) -> Finding:
+    allowed, names = expected - stay, ", ".join(map(str, owners))
     observation = f"{bound(budget)} of {expected} replicas ({names}) allows {max(0, allowed)} to be evicted"
+    remedy = "set spec.maxUnavailable: 1, or spec.minAvailable to the number of replicas that the service needs"
     if allowed < 1:
-        remedy = (
-            "set spec.maxUnavailable: 1 instead, and run more replicas than must stay available"
-            if expected > 1
-            else "run at least 2 replicas (spec.replicas), and set spec.maxUnavailable: 1"
-        )
-    else:
-        remedy = "set spec.maxUnavailable: 1, or spec.minAvailable to the number of replicas that the service needs"
+        observation += "; no drain can finish"
+        remedy = "run at least 2 replicas (spec.replicas), and set spec.maxUnavailable: 1"
+        if expected > 1:
+            remedy = "set spec.maxUnavailable: 1 instead, and run more replicas than must stay available"
+    elif stay < 1:
+        observation += "; it protects nothing"
     return Finding.that(
         allowed >= 1 and (stay >= 1 or expected == 1),
         budget,
-        observation + ("; no drain can finish" if allowed < 1 else "; it protects nothing" if stay < 1 else ""),
+        observation,
         rule="a budget allows at least one eviction and keeps at least one pod",
         remedy=remedies.for_object(budget, remedy),
-        field=f"spec.{bound(budget).partition(':')[0]}" if ":" in bound(budget) else "spec",
+        related=owners,
+        field=bound_field(budget),
         code="blocks-eviction" if allowed < 1 else "protects-no-pod",
     )
 
@@ -213,12 +216,13 @@ def _uncountable(inventory: Inventory, budget: Object, matched: list[Workload]) 
     return "" if transient else message
 
 
-def _sync_failed(budget: Object, names: str, reason: str) -> Finding:
+def _sync_failed(budget: Object, owners: Sequence[Workload | ObjectRef], reason: str) -> Finding:
+    names = ", ".join(map(str, owners))
     remedy = "set spec.minAvailable to an integer: any other setting needs a controller with a scale subresource"
     if "job" in reason.lower():
         remedy = "exclude the pods of Jobs from spec.selector, or give them other labels"
     return replace(
-        _satisfiable(budget, names, 0, 0),
+        _satisfiable(budget, owners, 0, 0),
         seen=f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: "
         f"{redact_text(reason)}",
         remedy=remedies.for_object(budget, remedy),
@@ -226,16 +230,17 @@ def _sync_failed(budget: Object, names: str, reason: str) -> Finding:
     )
 
 
-def _counted(budget: Object, names: str) -> Finding:
+def _counted(budget: Object, owners: list[ObjectRef]) -> Finding:
     """Evaluates a budget whose pods belong to no workload, using the status that the disruption controller reports."""
     status = budget.get("status") or {}
     expected, stay = (int(status.get(name) or 0) for name in ("expectedPods", "desiredHealthy"))
     if not expected:
-        return Finding.inconclusive(budget, f"the disruption controller counts no pod of {names}")
-    result, owner = _satisfiable(budget, names, expected, stay), owner_of(budget)
+        reason = f"the disruption controller counts no pod of {', '.join(map(str, owners))}"
+        return Finding.inconclusive(budget, reason, related=owners)
+    result, owner = _satisfiable(budget, owners, expected, stay), owner_of(budget)
     if not result.is_passed and owner:
         reason = (
             f"{result.seen}; {owner.get('kind')} {owner.get('name')} created it, and may move its pod before a drain"
         )
-        return Finding.skipped(budget, reason)
+        return Finding.skipped(budget, reason, related=owners)
     return result

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 
 def ingress_backends(inventory: Inventory) -> Iterator[Finding]:
@@ -96,14 +96,14 @@ def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
 @remedies.for_any_kind
 def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     """No workload selects the pods of another one in its namespace."""
-    overlaps: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    overlaps: defaultdict[str, dict[str, Workload]] = defaultdict(dict)
     for workload in inventory.workloads:
         selected = inventory.indexes.template_labels(workload.namespace).select(workload.spec.get("selector"))
         for other in () if workload.derived else selected:
             if other is not workload:
-                overlaps[str(workload)][str(other)] = overlaps[str(other)][str(workload)] = None
+                overlaps[str(workload)][str(other)], overlaps[str(other)][str(workload)] = other, workload
     for workload in inventory.workloads:
-        overlapping = list(overlaps[str(workload)])
+        overlapping = overlaps[str(workload)]
         if workload.derived and not overlapping:
             yield Finding.skipped(workload, "it declares no selector")
             continue
@@ -122,6 +122,7 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
                 "is immutable, so create that workload under a new name and delete the old one when the new pods are "
                 "ready (a renamed StatefulSet gets new, empty claims)"
             ),
+            related=overlapping.values(),
             field="spec.selector",
             code=code_of("overlapping-selectors", overlapping),
         )

@@ -37,7 +37,7 @@ def injected_containers(inventory: Inventory, workload: Workload) -> list[Object
 
 def skip_placeholder(workload: Workload, container: Object) -> Finding:
     reason = f"a webhook completes this container (image: {container.get('image')}), and no pod shows the result"
-    return Finding.skipped(f"{workload} container {container.get('name')}", reason)
+    return Finding.skipped(f"{workload} container {container.get('name')}", reason, about=workload)
 
 
 def injector_remedy(container: Object, change: str) -> str:

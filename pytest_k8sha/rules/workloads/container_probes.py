@@ -54,6 +54,7 @@ def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder:
         "its pods get a readinessProbe by injection" if ready else "no readinessProbe",
         remedy=injector_remedy(container, "enable the readinessProbe"),
         code="missing-probe:readinessProbe",
+        about=workload,
     )
 
 
@@ -108,6 +109,7 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
                     f"liveness probe kills it within {TIME_TO_START} s"
                 ),
                 remedy="add " + ", ".join(field_path(workload, container, name) for name in absent) if absent else "",
+                about=workload,
                 field=field_path(workload, container, *absent[:1]),
                 code=code_of("missing-probe", absent),
             )
@@ -143,7 +145,7 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
             ready, live = container.get("readinessProbe"), container.get("livenessProbe")
             name = f"{workload} container {container.get('name')}"
             if not ready or not live:
-                yield Finding.skipped(name, "it does not have both probes (see AVL-PRB-001)")
+                yield Finding.skipped(name, "it does not have both probes (see AVL-PRB-001)", about=workload)
                 continue
             ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
             identical = handlers_of(ready, ports) == handlers_of(live, ports)
@@ -164,6 +166,7 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
                     "check only the process itself, "
                     "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's"
                 ),
+                about=workload,
                 field=field_path(workload, container, "livenessProbe"),
                 code=_IDENTICAL,
             )

@@ -87,6 +87,7 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
                     f"{remedy} from its measured usage; a memory limit must be well above the peak, "
                     "or the container is OOM-killed"
                 ),
+                about=workload,
                 field=field_path(workload, container, "resources"),
                 code=code_of("missing-resources", absent),
             )
@@ -127,19 +128,18 @@ def images(inventory: Inventory) -> Iterator[Finding]:
                 continue
             image = str(container.get("image") or "")
             tag = image_tag(image)
-            observation = (
-                image if tag not in {"", "latest"} else f"{image} ({'no tag means latest' if not tag else 'latest'})"
-            )
+            is_pinned = tag not in {"", "latest"}
             yield Finding.that(
-                tag not in {"", "latest"},
+                is_pinned,
                 f"{workload} container {container.get('name')}",
-                observation,
+                image if is_pinned else f"{image} ({tag or 'no tag means latest'})",
                 rule="a pod that is replaced runs the same image as the one before: a fixed tag or a digest",
                 remedy=(
                     injector_remedy(container, "name a version of the image")
                     if container in injected
                     else f"name a version in {field_path(workload, container, 'image')}, ideally its digest (@sha256:…)"
                 ),
+                about=workload,
                 field=field_path(workload, container, "image"),
                 code="unpinned-image",
             )

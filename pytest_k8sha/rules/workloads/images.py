@@ -9,7 +9,7 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.results import code_of
-from pytest_k8sha.rules.workloads.unmanaged_pods import groups
+from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -39,18 +39,18 @@ def check_image_pulls(inventory: Inventory, judge: Judge) -> None:
 
 def waiting(inventory: Inventory) -> Iterator[Finding]:
     """The pods of each workload, of any kind, can pull their images. Skips workloads without a scheduled pod."""
-    managed = [(str(workload), inventory.pods_of(workload)) for workload in inventory.workloads]
-    for name, all_pods in [*managed, *groups(inventory).items()]:
+    managed = [(workload, inventory.pods_of(workload)) for workload in inventory.workloads]
+    for owner, all_pods in [*managed, *by_owner(inventory).items()]:
         pods = [pod for pod in all_pods if pod["spec"].get("nodeName")]
         if not pods:
-            yield Finding.skipped(name, "it has no pod on a node, so no image is pulled")
+            yield Finding.skipped(owner, "it has no pod on a node, so no image is pulled")
             continue
         stuck = [(pod["metadata"]["name"], *image) for pod in pods for image in _missing(pod)]
         names = {pod_name for pod_name, *_ in stuck}
         reasons = "; ".join(sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck}))
         yield Finding.that(
             not stuck,
-            name,
+            owner,
             (
                 f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
                 if stuck

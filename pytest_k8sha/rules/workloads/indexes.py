@@ -76,6 +76,13 @@ class Indexes:
         return {str(workload): workload for workload in (*self._inventory.replica_groups, *self._inventory.workloads)}
 
     @cached_property
+    def by_ref_id(self) -> dict[int, Workload]:
+        """The workloads and the replica groups by the id of their ``ref``, which distinguishes those of one object."""
+        return {
+            id(workload.ref): workload for workload in (*self._inventory.replica_groups, *self._inventory.workloads)
+        }
+
+    @cached_property
     def template_users(self) -> dict[str, Workload]:
         """The workloads with a ``workloadRef``, by the name of its target."""
         return {w.template_source: w for w in self._inventory.workloads if w.template_source}

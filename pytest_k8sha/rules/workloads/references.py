@@ -73,6 +73,7 @@ def replicas(inventory: Inventory, least: int) -> Iterator[Finding]:
             ),
             rule=f"a service has {least} replicas or more",
             remedy=_more_replicas(inventory, workload, scaler, least),
+            related=[scaler] if scaler else [],
             field="spec.replicas",
             code="single-replica" if least == 2 else "too-few-replicas",
         )
@@ -149,6 +150,7 @@ def stateful_services(inventory: Inventory) -> Iterator[Finding]:
             observation,
             rule="the serviceName of a StatefulSet is a headless Service that selects its pods",
             remedy=remedy,
+            related=[governing] if governing else [],
             field="spec.serviceName",
             code=code,
         )

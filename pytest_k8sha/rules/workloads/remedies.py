@@ -66,7 +66,10 @@ def for_autoscaler(scaler: Object, remedy: str) -> str:
 
 
 def workload_of(inventory: Inventory, result: Finding) -> Workload | None:
-    """The workload with which the subject of a result begins."""
+    """The workload that a result is about. The subject is used only if the result has no object."""
+    if result.object:
+        indexes = inventory.indexes
+        return indexes.by_ref_id.get(id(result.object)) or indexes.by_name.get(str(result.object))
     name = _NAME.match(result.subject)
     return inventory.indexes.by_name.get(name[0]) if name else None
 
@@ -74,7 +77,7 @@ def workload_of(inventory: Inventory, result: Finding) -> Workload | None:
 def for_any_kind(
     rule: Callable[Concatenate[Inventory, P], Iterable[Finding]],
 ) -> Callable[Concatenate[Inventory, P], Iterator[Finding]]:
-    """Decorates a rule whose subjects begin with a workload: applies `for_workload` to each remedy."""
+    """Decorates a rule whose findings are about workloads: applies `for_workload` to each remedy."""
 
     @wraps(rule)
     def adapted(inventory: Inventory, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[Finding]:

@@ -86,6 +86,8 @@ class _Replacement:
         self._ties = cache(partial(topology.ties, workload))
         self._notes: dict[str, None] = {}
         """The assumptions of a passing result, in order and without duplicates."""
+        self._is_node_bound = False
+        """Whether a volume keeps a replica on its node."""
 
     def results(self) -> list[Finding]:
         workload, volumes = self._workload, self._topology.volumes(self._workload)
@@ -93,10 +95,7 @@ class _Replacement:
         if volumes is None:
             reason = "listing PersistentVolumeClaims or PersistentVolumes is forbidden, so its volumes were not checked"
             results.append(Finding.inconclusive(workload, reason))
-        if any(
-            result.is_failed or result.is_inconclusive or result.subject == f"{workload} over nodes"
-            for result in results
-        ):
+        if self._is_node_bound or any(result.is_failed or result.is_inconclusive for result in results):
             return results
         where = "on another node that can mount its volume" if volumes else "elsewhere"
         observation = "; ".join([f"a lost replica can be placed {where}", *self._notes])
@@ -231,10 +230,15 @@ class _Replacement:
                 yield self._failure(key, "volumes-in-one-domain", observation, cause.remedy, cause.field)
             elif ties:
                 reason = f"{_listed(ties)}; such a replica is not replaced while its {domain} is down"
-                yield Finding.skipped(f"{workload} over {domain}s", reason)
+                self._is_node_bound |= key == HOST
+                yield Finding.skipped(f"{workload} over {domain}s", reason, about=workload)
             elif key == HOST and (alone := [volume for volume in volumes if not self._has_spare_node(volume)]):
-                reason = f"no other node that accepts {alone[0].pod} can mount PersistentVolume {alone[0].name}"
-                yield Finding.skipped(f"{workload} over nodes", f"{reason}; it is not replaced while its node is down")
+                reason = (
+                    f"no other node that accepts {alone[0].pod} can mount PersistentVolume {alone[0].name}; it is not "
+                    "replaced while its node is down"
+                )
+                self._is_node_bound = True
+                yield Finding.skipped(f"{workload} over nodes", reason, about=workload)
 
     def _nodes_for(self, volume: Volume) -> frozenset[str]:
         mounting = self._topology.matching(volume.affinity, taints=False)
@@ -266,7 +270,7 @@ class _Replacement:
             return failure
         observation = f"{failure.seen}; {growth.reason}"
         if growth.possibly:
-            return Finding.inconclusive(failure.subject, observation, name=failure.name)
+            return Finding.inconclusive(failure.subject, observation, name=failure.name, about=self._workload)
         return replace(failure, seen=observation, cause=failure.seen)
 
     def _failure(self, key: str, code: str, observation: str, remedy: str, field: str) -> Finding:
@@ -276,6 +280,7 @@ class _Replacement:
             observation,
             rule=RULE,
             remedy=remedy,
+            about=self._workload,
             field=field,
             name=str(self._workload),
             code=f"{code}:{domain}",

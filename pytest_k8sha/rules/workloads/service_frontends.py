@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.selectors import covers
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.objects import annotations_of, labels_of
 
 if TYPE_CHECKING:
@@ -78,8 +79,12 @@ class ServiceFrontend:
     def url(self) -> str:
         return f"{self.scheme}://{self.host}:{self.port}{self.path}"
 
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef("Service", self.name, self.namespace)
+
     def __str__(self) -> str:
-        return f"Service {self.namespace}/{self.name}"
+        return str(self.ref)
 
 
 def fronts(inventory: Inventory) -> list[ServiceFrontend]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -93,6 +92,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
             observation,
             rule=f"replicas are spread over {domain}s by a required scheduling constraint",
             remedy=remedy or _spread_remedy(topology, workload, key),
+            about=workload,
             field=field,
             name=str(workload),
             code=f"{code}:{domain}",
@@ -101,7 +101,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     # Without nodes, as in the linter, a constraint over zones shows that the cluster is meant to have several.
     unzoned = key == ZONE and not topology.zoned
     if unzoned and (topology.nodes or not terms):
-        return Finding.skipped(subject, ONE_ZONE if topology.nodes else ZONES_UNKNOWN)
+        return Finding.skipped(subject, ONE_ZONE if topology.nodes else ZONES_UNKNOWN, about=workload)
     if terms and not effective:
         selectors = "; ".join(
             f"{_described(term, replicas)} selects "
@@ -115,7 +115,9 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     cause = confinement(topology, workload, key)
     if not binding and not (unzoned and cause):
         observation = f"{_described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
-        return Finding.skipped(subject, ZONES_UNKNOWN) if unzoned else failure("spread-not-enforced", observation)
+        if unzoned:
+            return Finding.skipped(subject, ZONES_UNKNOWN, about=workload)
+        return failure("spread-not-enforced", observation)
     # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
     scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
     if cause and not (cause.scalable and scales_up):
@@ -125,7 +127,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     gaps = [_gap(topology, workload, term) for term in binding]
     if gaps[0] and all(gaps):
         return failure(*gaps[0])
-    return Finding.passed(subject, binding[0].description, field=CONSTRAINTS)
+    return Finding.passed(subject, binding[0].description, about=workload, field=CONSTRAINTS)
 
 
 def _described(term: Term, replicas: int) -> str:
@@ -265,17 +267,18 @@ def _check_placement(topology: Topology, workload: Workload, key: str) -> Findin
     domain = PLACES[key]
     subject = f"{workload} over {domain}s"
     if key == ZONE and not topology.zoned:
-        return Finding.skipped(subject, ONE_ZONE)
+        return Finding.skipped(subject, ONE_ZONE, about=workload)
     counts = placed(topology.inventory, workload, key)
     domain_count = len(counts.keys() - {UNKNOWN})
     if domain_count < 2 and counts[UNKNOWN]:
-        return replace(_inconclusive(subject, counts, key), name=str(workload))
+        return _inconclusive(workload, subject, counts, key)
     return Finding.that(
         domain_count >= 2,
         subject,
         f"{counts.total()} of {workload.replicas} replicas are ready: {_listed(counts)}",
         rule=f"the replicas of a workload run on two {domain}s or more",
         remedy=_placement_remedy(topology, workload, key, counts) if domain_count < 2 else "",
+        about=workload,
         name=str(workload),
         cause=f"its ready replicas share one {domain}" if domain_count else "no replica is ready",
         code=f"{'replicas-colocated' if domain_count else 'no-ready-replica'}:{domain}",
@@ -306,7 +309,7 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
             continue
         for key, domain in PLACES.items():
             if key == ZONE and not topology.zoned:
-                yield Finding.skipped(f"{workload} without a zone", ONE_ZONE)
+                yield Finding.skipped(f"{workload} without a zone", ONE_ZONE, about=workload)
                 continue
             counts = placed(inventory, workload, key)
             total, unknown = counts.total(), counts[UNKNOWN]
@@ -315,10 +318,10 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
             need, why = needs.of(workload, key, worst)
             subject = f"{workload} without {domain} {worst}" if domain_counts else f"{workload} without one {domain}"
             if total - lost >= need > total - lost - unknown:  # it depends on where the others are
-                yield replace(_inconclusive(subject, counts, key), name=str(workload))
+                yield _inconclusive(workload, subject, counts, key)
                 continue
             remaining = f"{'fewer' if total > lost else 'no'} ready replicas would remain, {need} must ({why})"
-            code = "below-min-available" if total > lost else "no-replica-remains" if total else "no-ready-replica"
+            code = "below-min-available" if total > lost else "no-replica-remains"
             yield Finding.that(
                 total - lost >= need,
                 subject,
@@ -328,9 +331,10 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
                 ),
                 rule=f"the loss of one {domain} leaves as many ready replicas as the service needs",
                 remedy=_placement_remedy(topology, workload, key, counts, need) if total - lost < need else "",
+                about=workload,
                 name=str(workload),
                 cause=remaining if total else "no replica is ready",
-                code=f"{code}:{domain}",
+                code=f"{code if total else 'no-ready-replica'}:{domain}",
             )
     yield from left_out(inventory)
 
@@ -351,9 +355,9 @@ def _placement_remedy(topology: Topology, workload: Workload, key: str, counts: 
     return "; then ".join(filter(None, [*steps, _spread_remedy(topology, workload, key, restart=uneven)]))
 
 
-def _inconclusive(subject: str, counts: Counter[str], key: str) -> Finding:
+def _inconclusive(workload: Workload, subject: str, counts: Counter[str], key: str) -> Finding:
     reason = f"{_listed(counts)}: label the nodes with {key} to show where those pods run"
-    return Finding.inconclusive(subject, reason)
+    return Finding.inconclusive(subject, reason, about=workload, name=str(workload))
 
 
 class _Needs:

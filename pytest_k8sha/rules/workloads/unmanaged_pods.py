@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import scale_to_zero
 from pytest_k8sha.rules.workloads.objects import controller, is_terminated, owner_of
 
@@ -23,32 +24,38 @@ def runs_to_completion(pod: Object) -> bool:
     return (pod.get("spec") or {}).get("restartPolicy") in {"Never", "OnFailure"}
 
 
-def groups(inventory: Inventory) -> dict[str, list[Object]]:
-    """The running and pending pods of no workload, by ``Kind namespace/name`` of their owner; a pod without one stands
-    for itself."""
+def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
+    """The running and pending pods of no workload, by their owner; a pod without one stands for itself."""
     managed = {id(pod) for workload in inventory.workloads for pod in inventory.pods_of(workload)}
     above = {replica_set["metadata"].get("uid"): controller(replica_set) for replica_set in inventory.replica_sets}
-    pods_by_owner: dict[str, list[Object]] = {}
+    pods_by_owner: dict[ObjectRef, list[Object]] = {}
+    versions: dict[tuple[str, str, str], str] = {}  # pods may refer to one owner by several API versions
     for pod in inventory.pods:
         if id(pod) in managed:
             continue
         meta, owner = pod["metadata"], owner_of(pod)
         owner = above.get(owner.get("uid")) or owner
         if not (meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE):
-            name = f"{owner.get('kind', 'Pod')} {meta.get('namespace', '')}/{owner.get('name', meta['name'])}"
-            pods_by_owner.setdefault(name, []).append(pod)
+            key = owner.get("kind", "Pod"), owner.get("name", meta["name"]), meta.get("namespace", "")
+            ref = ObjectRef(*key, api_version=versions.setdefault(key, owner.get("apiVersion", "v1")))
+            pods_by_owner.setdefault(ref, []).append(pod)
     return pods_by_owner
+
+
+def groups(inventory: Inventory) -> dict[str, list[Object]]:
+    """The same as `by_owner`, by ``Kind namespace/name``."""
+    return {str(owner): pods for owner, pods in by_owner(inventory).items()}
 
 
 def unjudged(inventory: Inventory) -> Iterator[Finding]:
     """Skips the pods of no workload, and gives the reason."""
-    for name, pods in groups(inventory).items():
+    for owner, pods in by_owner(inventory).items():
         if all(map(runs_to_completion, pods)):
-            yield Finding.skipped(name, "its pods run to completion, so it is not a service")
+            yield Finding.skipped(owner, "its pods run to completion, so it is not a service")
         elif not owner_of(pods[0]):
-            yield Finding.skipped(name, "a pod without a controller has no replicas and no template")
+            yield Finding.skipped(owner, "a pod without a controller has no replicas and no template")
         else:
-            yield Finding.skipped(name, f"its {len(pods)} pods belong to no workload that is checked")
+            yield Finding.skipped(owner, f"its {len(pods)} pods belong to no workload that is checked")
 
 
 def left_out(inventory: Inventory) -> Iterator[Finding]:

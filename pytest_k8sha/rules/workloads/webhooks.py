@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.selectors import covers, selects
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import admission_requests, match_conditions
 from pytest_k8sha.rules.workloads.model import controller, is_serving
 from pytest_k8sha.rules.workloads.namespaces import is_managed
@@ -43,10 +44,15 @@ class Hook:
     def __str__(self) -> str:
         return f"webhook {self.configuration}/{self.webhook['name']} ({self.place})"
 
+    @cached_property
+    def ref(self) -> ObjectRef:
+        """Its Service, which is the object of its findings: the owner of that namespace runs the webhook."""
+        meta = self.service["metadata"]
+        return ObjectRef("Service", meta["name"], meta["namespace"])
+
     @property
     def place(self) -> str:
-        meta = self.service["metadata"]
-        return f"Service {meta['namespace']}/{meta['name']}"
+        return str(self.ref)
 
     @property
     def fails(self) -> bool:
@@ -193,7 +199,9 @@ def _own_pods(hook: Hook) -> Finding:
         requests += [admission_requests.Request(verb, "", "secrets", hook.home) for verb in ("CREATE", "UPDATE")]
     name, blocks = f"{hook}, its own pods", hook.matches(requests)
     if blocks is None:
-        return Finding.inconclusive(name, "cannot evaluate whether its matchConditions exclude its own pods")
+        return Finding.inconclusive(
+            name, "cannot evaluate whether its matchConditions exclude its own pods", about=hook
+        )
     matched = sorted({str(request) for request in requests if request.matched_by(hook.webhook)})
     observation = "it does not intercept its own pods"
     if any(request.startswith("CREATE pods in") for request in matched):
@@ -206,6 +214,7 @@ def _own_pods(hook: Hook) -> Finding:
         observation,
         rule="a webhook that fails closed does not intercept its own pods",
         remedy=f"exclude it: namespaceSelector with {NAME_LABEL} NotIn [{hook.home['metadata']['name']}]",
+        about=hook,
         name=str(hook),
         code="blocks-own-pods",
     )

@@ -66,8 +66,9 @@ class Workload:
     def uid(self) -> str:
         return str(self.obj["metadata"].get("uid", ""))
 
-    @property
+    @cached_property
     def ref(self) -> ObjectRef:
+        """The reference to its object. Workloads of one object have references that are equal, but not identical."""
         return ObjectRef(self.kind, self.name, self.namespace, self.obj.get("apiVersion", ""))
 
     def __str__(self) -> str:

@@ -70,7 +70,7 @@ class Planner:
 
     def object(self, result: Finding) -> Object:
         """The Service, budget or autoscaler of a result."""
-        return self._objects[result.subject]
+        return self._objects[str(result.object or result.subject)]
 
     @cached_property
     def _objects(self) -> dict[str, Object]:

@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.workloads import surge
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts
+from pytest_k8sha.rules.workloads.container_fields import field_path
 from pytest_k8sha.rules.workloads.fixes.planner import per_workload
 from pytest_k8sha.rules.workloads.objects import is_ready, value_at
 from pytest_k8sha.rules.workloads.spread_terms import terms_of
@@ -123,9 +124,9 @@ def container_patch(workload: Workload, container: Object, fields: Object, **pod
 
 
 def container_of(workload: Workload, result: Finding) -> Object | None:
-    """The container of the template that a result is about."""
-    name = result.subject.rpartition(" container ")[2]
-    return next((container for container in long_running(workload.pod) if container.get("name") == name), None)
+    """The container of the template that has the field of a result; the default container for a field of the pod."""
+    matching = [c for c in long_running(workload.pod) if result.location.field.startswith(field_path(workload, c))]
+    return next(iter(matching or workload.default_containers), None)
 
 
 def surge_strategy(workload: Workload) -> Object:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
@@ -23,10 +24,10 @@ if TYPE_CHECKING:
 def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> bool:
     """Whether a workload has the probes, the shutdown and the replicas that this Service would make necessary."""
 
-    def failures(services: list[Object]) -> set[tuple[str, str]]:
+    def failures(services: list[Object]) -> Counter[tuple[str, str]]:
         alone = Inventory(workloads=[workload], services=services)
         results = (result for rule in (probes, distinct_probes, shutdown) for result in rule(alone))
-        return {(result.subject, result.code) for result in results if result.is_failed}
+        return Counter((result.location.field, result.code) for result in results if result.is_failed)
 
     current = inventory.services_of(workload)
     return not inventory.is_single_worker(workload) and failures([*current, service]) <= failures(current)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.rules.workloads.objects import controller, is_terminated, labels_of, value_at
 from pytest_k8sha.rules.workloads.pod_resources import containers
@@ -45,9 +46,11 @@ class ColdStart:
         self._pods = [pod for pod in pods if not is_terminated(pod)]
         self._services = {address: s for s in services if (address := value_at(s, "spec.clusterIP"))}
         self._members = {hook.place: list(hook.pods) for hook in self._hooks}
+        self._refs = {hook.place: hook.ref for hook in self._hooks}
         for pod in self._pods:
-            for component in [DNS] if _is_dns(pod) else self._plugins(pod):
-                self._members.setdefault(component, []).append(pod)
+            for ref in [ObjectRef.for_name(DNS)] if _is_dns(pod) else self._plugins(pod):
+                self._refs[str(ref)] = ref
+                self._members.setdefault(str(ref), []).append(pod)
 
     def results(self, namespaces: Collection[str]) -> Iterator[Finding]:
         """Yield a result for each component in the namespaces, or for all if none is given."""
@@ -56,17 +59,17 @@ class ColdStart:
             graph |= {component: self._common_needs(component) for component in pending}
         certain = {name: {other: n for other, n in needs.items() if n.certain} for name, needs in graph.items()}
         for component in graph:
-            namespace = self._members[component][0]["metadata"]["namespace"]
+            ref, namespace = self._refs[component], self._members[component][0]["metadata"]["namespace"]
             if namespaces and namespace not in namespaces:
                 continue
             if steps := _cycle(certain, component):
-                yield _failure(component, steps, namespace)
+                yield _failure(ref, steps, namespace)
             elif steps := _cycle(graph, component):
                 is_guess = any(relation == _MAY_MOUNT for relation, _ in steps)
                 doubt = "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
-                yield Finding.inconclusive(component, f"unless {doubt}, {_describe(steps)}")
+                yield Finding.inconclusive(ref, f"unless {doubt}, {_describe(steps)}")
             else:
-                yield Finding.passed(component, "it is not part of a dependency cycle")
+                yield Finding.passed(ref, "it is not part of a dependency cycle")
 
     @cached_property
     def _drivers(self) -> set[str]:
@@ -74,7 +77,7 @@ class ColdStart:
         volumes = self._lookup.by_name("PersistentVolume").values()
         return {*self._lookup.by_name("CSIDriver"), *filter(None, (value_at(v, "spec.csi.driver") for v in volumes))}
 
-    def _plugins(self, pod: Object) -> list[str]:
+    def _plugins(self, pod: Object) -> list[ObjectRef]:
         """The CSI drivers that a pod runs. A plugin of the kubelet that names no driver is known by its DaemonSet."""
         if controller(pod).get("kind") != "DaemonSet":
             return []
@@ -83,8 +86,8 @@ class ColdStart:
         if not names and any(path.rstrip("/").endswith("/plugins_registry") for path in paths):
             names = self._drivers.intersection(re.findall(r"[\w.-]+", _settings(pod["spec"])))
             if not names:
-                return [f"DaemonSet {pod['metadata']['namespace']}/{controller(pod)['name']}"]
-        return [f"CSIDriver {name}" for name in names]
+                return [ObjectRef("DaemonSet", controller(pod)["name"], pod["metadata"]["namespace"], "apps/v1")]
+        return [ObjectRef("CSIDriver", name, api_version="storage.k8s.io/v1") for name in names]
 
     def _common_needs(self, component: str) -> dict[str, _Need]:
         """One pod that can start is enough, so only the needs of all its controllers count."""
@@ -122,12 +125,13 @@ class ColdStart:
         if service is None:
             return ""
         namespace, selector = service["metadata"]["namespace"], service["spec"].get("selector")
-        component = f"Service {namespace}/{service['metadata']['name']}"
+        ref = ObjectRef("Service", service["metadata"]["name"], namespace)
         if pods := [
             p for p in self._pods if p["metadata"]["namespace"] == namespace and covers(selector, labels_of(p))
         ]:
-            self._members.setdefault(component, pods)
-        return component
+            self._refs[str(ref)] = ref
+            self._members.setdefault(str(ref), pods)
+        return str(ref)
 
 
 def _is_dns(pod: Object) -> bool:
@@ -162,7 +166,7 @@ def _describe(steps: list[tuple[str, str]]) -> str:
     return f"it {', which '.join(map(' '.join, steps))}: once all their pods are down, none can start"
 
 
-def _failure(component: str, steps: list[tuple[str, str]], namespace: str) -> Finding:
+def _failure(component: ObjectRef, steps: list[tuple[str, str]], namespace: str) -> Finding:
     relations = {relation for relation, _ in steps}
     remedy = "move the volume to storage that does not depend on these pods"
     if _ADMITTED in relations:

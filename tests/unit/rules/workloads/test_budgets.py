@@ -186,3 +186,13 @@ def test_a_cluster_without_budgets_is_not_inconclusive() -> None:
     """AVL-PDB-001 has that finding; AVL-PDB-002 has nothing to judge."""
     with pytest.raises(NotEvaluated, match="there is no PodDisruptionBudget"):
         list(budgets.satisfiable(inventory(workload())))
+
+
+@pytest.mark.parametrize(("field", "value"), [("minAvailable", 3), ("maxUnavailable", 0)])
+def test_a_blocking_budget_has_its_field_and_its_workloads(field: str, value: int) -> None:
+    web = workload("web", replicas=3)
+    [finding] = budgets.satisfiable(inventory(web, budgets=[budget(**{field: value})]))
+    assert finding.code == "blocks-eviction"
+    assert finding.object is not None
+    assert finding.object.kind == "PodDisruptionBudget"
+    assert (finding.related, finding.location.field) == ((web.ref,), f"spec.{field}")
