@@ -59,7 +59,40 @@ COMMANDS = {
     "restore": ("manifests", "Restore backups of manifests into clusters that k8sha created."),
     "schema": ("schema", "Print the JSON Schema of a file type."),
 }
-"""Maps each command to its module in this package and its help line. The module has a click command of that name."""
+"""Maps each command to its module in this package and its summary. The module has a click command of that name."""
+
+GROUPS = {
+    "Run checks": {
+        "init, run, lint": "Write a first test; check clusters or manifests",
+        "up, status, down, recover": "Manage test clusters; clean up after killed runs",
+        "catalog, schema, doctor": "List checks and file formats; check this machine",
+    },
+    "Act on the results": {
+        "findings, explain, fix": "List problems, explain them, print their patches",
+        "accept, report, summary": "Accept a problem; write a report or a CI summary",
+    },
+    "Watch production": {
+        "nightly, history, notify": "Check every night; show trends; test receivers",
+        "install, rbac": "Print the CronJob, and the role that a run needs",
+        "tenants, fleet": "Find tenants and their usage; compare clusters",
+    },
+    "Rehearse failures": {
+        "whatif, snapshot": "Try failures and changes on a copy of a cluster",
+        "chaos, failover, drill": "Run chaos experiments, failovers and drills",
+        "backup, restore": "Back up manifests, and restore them",
+    },
+    "Prepare audits": {
+        "bcp, calendar": "Check the continuity plan; show the drills due",
+        "evidence, verify": "Create signed evidence, and verify it",
+    },
+}
+"""The rows of ``k8sha --help``, by heading. Each command is in one row, and the help fits one screen."""
+
+EXAMPLES = {
+    "k8sha run": "Create and check two local clusters",
+    "k8sha run --cluster prod=context:prod": "Check your cluster, read-only",
+    "k8sha lint k8s/": "Check manifests before you deploy",
+}
 
 DEBUG, JSON = "k8sha.debug", "k8sha.json"
 """Keys in ``Context.meta``: whether to print tracebacks, and whether stdout must be JSON."""
@@ -87,9 +120,18 @@ class App(click.Group):
             ctx.fail(f"no command {args[0]!r}{hint} Commands: {', '.join(COMMANDS)}")
         return super().resolve_command(ctx, args)
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, text) for name, (_, text) in COMMANDS.items()])
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
+        """Writes the examples and the commands."""
+        with formatter.section("Examples"):
+            formatter.write_dl(list(EXAMPLES.items()), col_max=40)
+        formatter.write_paragraph()
+        width = max(len(names) for rows in GROUPS.values() for names in rows)
+        for heading, rows in GROUPS.items():
+            formatter.write_heading(heading)
+            with formatter.indentation():
+                formatter.write_dl([(names.ljust(width), text) for names, text in rows.items()])
+        formatter.write_paragraph()
+        formatter.write_text("`k8sha COMMAND --help` describes a command. `--version` prints the version.")
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command; an error becomes one message and its exit code, a traceback only with ``--debug``."""
@@ -136,7 +178,5 @@ def _fail(ctx: click.Context, error: Exception, message: str, code: int) -> NoRe
 @click.group(cls=App, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})
 @click.version_option(__version__, message="%(prog)s %(version)s")
 def app() -> None:
-    """Test tenant isolation and service availability on real Kubernetes clusters.
-
-    `k8sha run` without arguments creates two clusters on this machine, checks them and writes a report.
-    """
+    """Verify on real Kubernetes clusters that tenants are isolated, services stay up during faults, failover works and
+    backups restore."""

@@ -13,7 +13,7 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
-from pytest_k8sha.cli.app import COMMANDS, app
+from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
 from pytest_k8sha.cli.catalog import mutants
 from pytest_k8sha.cli.run import INI, QUIET, exit_code, select
 from pytest_k8sha.cli.schema import KINDS, of
@@ -69,6 +69,16 @@ def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
     )
     done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
     assert "LEFT 0 False True" in done.stdout, done.stdout + done.stderr
+
+
+def test_the_help_fits_one_screen_and_has_each_command_in_one_group() -> None:
+    """A command that is in no group would be missing from the help."""
+    grouped = [name for rows in GROUPS.values() for names in rows for name in names.split(", ")]
+    assert sorted(grouped) == sorted(COMMANDS)
+    text = CliRunner().invoke(app, ["--help"], terminal_width=78).output  # click's width on a terminal of 80 columns
+    assert set(COMMANDS) <= set(text.replace(",", " ").split())
+    assert len(text.splitlines()) <= 30
+    assert max(map(len, text.splitlines())) <= 80
 
 
 def test_every_command_has_a_help() -> None:
