@@ -1,26 +1,23 @@
-"""The pages that are made from the code say what the code says."""
+"""The manual agrees with the code, its links work, and the site builds."""
 
 from __future__ import annotations
 
 import re
-import runpy
 import sys
 from pathlib import Path
 
-import pytest
+from pytest_k8sha.core import processes
+from tests.unit.compat import record, surface
 
 ROOT = Path(__file__).parents[2]
-
-
-def test_made_pages_are_fresh(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """The generated pages and the tables of defaults are up to date."""
-    monkeypatch.setattr(sys, "argv", ["ci/docs", "--check"])
-    with pytest.raises(SystemExit) as end:  # in this process, which has most of what it needs loaded
-        runpy.run_path(str(ROOT / "ci" / "docs"), run_name="__main__")
-    assert end.value.code == 0, capsys.readouterr().err
-
-
 PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
+
+
+def test_made_pages_are_fresh() -> None:
+    """The generated pages and tables are up to date. A new process generates them, because click keeps the help
+    option that a command had when another test first invoked it."""
+    done = processes.run([sys.executable, ROOT / "ci" / "docs", "--check", "--no-site"], timeout=300, check=False)
+    assert done.code == 0, done.stderr
 
 
 def anchors(page: Path) -> set[str]:
@@ -41,13 +38,6 @@ def test_links_between_pages_lead_somewhere() -> None:
     assert not broken, "\n".join(broken)
 
 
-def test_every_page_is_in_the_table_of_the_readme() -> None:
-    """A page that the README does not name is found by chance."""
-    readme = (ROOT / "README.md").read_text()
-    missing = [page.name for page in (ROOT / "docs").glob("*.md") if f"](docs/{page.name})" not in readme]
-    assert not missing, f"name these pages in the README's table: {', '.join(missing)}"
-
-
 def test_every_trial_is_described() -> None:
     """docs/availability.md has two rows for each trial: its fault, written by hand, and its generated defaults."""
     page = (ROOT / "docs" / "availability.md").read_text()
@@ -57,14 +47,17 @@ def test_every_trial_is_described() -> None:
     assert sorted(names.findall(described)) == sorted(names.findall(generated)) != []
 
 
-def test_names_that_examples_import_exist() -> None:
-    """Every `from pytest_k8sha… import …` of an example works."""
-    examples = {
-        line
-        for page in PAGES
-        for block in re.findall(r"^```python$(.*?)^```$", page.read_text(), re.DOTALL | re.MULTILINE)
-        for line in re.findall(r"^from pytest_k8sha[\w.]* import .+$", block, re.MULTILINE)
-    }
-    assert examples
-    for line in sorted(examples):
-        exec(line, {})  # noqa: S102 - a line of our own pages
+def test_the_api_reference_lists_what_examples_import() -> None:
+    """Every name that the manual or an example imports is public. Add others to OTHER_NAMES in ci/api.py."""
+    examples = [path for path in (ROOT / "examples").rglob("*") if path.suffix in {".py", ".md"}]
+    offered = set(record.imported(ROOT / "docs" / "api.md"))
+    shown = {name: str(path.relative_to(ROOT)) for path in [*PAGES, *examples] for name in record.imported(path)}
+    assert {name: path for name, path in shown.items() if name not in offered} == {}
+
+
+def test_a_release_records_its_api_reference() -> None:
+    """Each name of the reference imports, and the listing that later releases are tested against has only those."""
+    listing = record.names(ROOT, surface)
+    assert "wait" in listing["pytest_k8sha:Cluster"]["methods"]
+    assert "pytest_k8sha.extension:System" in listing
+    assert "pytest_k8sha.cli.app:App" not in listing

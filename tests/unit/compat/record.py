@@ -49,14 +49,17 @@ def modules(checkout):
             yield ".".join(parts).removesuffix(".__init__"), path
 
 
+def imported(path):
+    """Each ``MODULE:NAME`` that a page or a program imports from the package."""
+    for module, listed in re.findall(r"from (pytest_k8sha[\w.]*) import (\([^)]*|[\w, ]+)", path.read_text("utf-8")):
+        yield from (f"{module}:{name}" for name in re.findall(r"(?:^|[(,])\s*([a-zA-Z]\w*)", listed))
+
+
 def shown(checkout):
     """What the manual, the examples and the suites import, which a module may itself have imported."""
     paths = [path for folder in ("docs", "examples", "fixtures", "suites") for path in (checkout / folder).rglob("*.*")]
     for path in [checkout / "README.md", *(path for path in paths if path.suffix in {".md", ".py"})]:
-        for module, listed in re.findall(
-            r"from (pytest_k8sha[\w.]*) import (\([^)]*|[\w, ]+)", path.read_text("utf-8")
-        ):
-            yield from (f"{module}:{name}" for name in re.findall(r"(?:^|[(,])\s*([a-zA-Z]\w*)", listed))
+        yield from imported(path)
 
 
 def aliases(checkout):
@@ -71,6 +74,10 @@ def aliases(checkout):
 
 
 def names(checkout, surface):
+    """The names of the API reference. A release without one offered every name without an underscore."""
+    reference = checkout / "docs" / "api.md"
+    if reference.exists():
+        return {path: surface.describe(surface.resolve(path)) for path in sorted(set(imported(reference)))}
     listing = {}
     for name, path in modules(checkout):
         module = import_module(name)
