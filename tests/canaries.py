@@ -23,7 +23,7 @@ TIMES = {"now": "2026-01-05T00:00:00Z", "yesterday": "2026-01-04T01:00:00Z", "ol
 
 @cache
 def documented_fields():
-    table = (ROOT / "docs/records.md").read_text().partition("| content | fields |")[2].partition("\n\n")[0]
+    table = (ROOT / "docs/reports.md").read_text().partition("| content | fields |")[2].partition("\n\n")[0]
     return re.findall(r"`([^`]+)`", table)
 
 

@@ -156,7 +156,7 @@ def test_certificates_in_any_order(tsa: str, order: str) -> None:
 def test_time_stamps(tsa: str) -> None:
     """The manual's commands verify one. Another authority's, another pack's and a removed one do not verify."""
     k8sha(f"{PACK} --tsa {tsa}")
-    manual = (Path(__file__).parents[2] / "docs" / "evidence.md").read_text("utf-8")
+    manual = (Path(__file__).parents[2] / "docs" / "audit-evidence.md").read_text("utf-8")
     assert "Verification: OK" in shell(re.findall(r"tar xzf[^`]*", manual)[0]).stdout
     assert "Time stamp:" in shell(instructions()).stdout
     assert "the signature existed at" in k8sha(f"{VERIFY} --tsa-ca tsa-ca.pem")

@@ -103,7 +103,7 @@ def test_the_example_of_the_manual(three_nodes: Cluster, images: Images, tmp_pat
     the old primary running find its lost writes."""
     home = Home(tmp_path)
     home.reuse(three_nodes)
-    [example] = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "stateful.md").read_text())
+    [example] = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "databases.md").read_text())
     (home.work / "test_manual.py").write_text(example)
     (home.work / "k8s").mkdir()
     manifest = Path(__file__).with_name("slow_redis.yaml").read_text()

@@ -41,7 +41,7 @@ def test_links_between_pages_lead_somewhere() -> None:
 def test_every_trial_is_described() -> None:
     """docs/availability.md has two rows for each trial: its fault, written by hand, and its generated defaults."""
     page = (ROOT / "docs" / "availability.md").read_text()
-    section = page.partition("## Which trials are there")[2].partition("\n## ")[0]
+    section = page.partition("## Trials and their objectives")[2].partition("\n## ")[0]
     described, _, generated = section.partition("<!--")
     names = re.compile(r"^\| `([\w-]+)` \|", re.MULTILINE)
     assert sorted(names.findall(described)) == sorted(names.findall(generated)) != []

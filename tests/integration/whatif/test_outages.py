@@ -1,4 +1,4 @@
-"""The commands of docs/outages.md name the cause of each outage, and no longer do once it is corrected."""
+"""The commands in docs/performance.md name the cause of each public outage, and no longer do once it is corrected."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.conftest import kept
 from tests.integration.commands import COMMAND, PATIENCE, ROOT, Home
 
 FIXTURES = ROOT / "fixtures" / "outages"
-PAGE = (ROOT / "docs" / "outages.md").read_text()
+PAGE = (ROOT / "docs" / "performance.md").read_text().partition("## Public outages\n\n")[2]
 REGISTRY = "localhost:5000"
 CAUSES = {
     "gitlab-2017": ("dumps", "no backup"),
@@ -40,7 +40,7 @@ CAUSES = {
 
 
 def rows(heading):
-    section = PAGE.split(f"## {heading}\n")[1].split("\n## ")[0]
+    section = PAGE.split(f"### {heading}\n")[1].split("\n#")[0]
     return {name.lower().replace(" ", "-"): row for name, row in re.findall(r"(?m)^\| \[(.+?)\](.*)", section)}
 
 
@@ -154,7 +154,7 @@ def test_the_page_lists_and_counts_every_set_up():
     folders = sorted(path.name for path in FIXTURES.iterdir())
     assert sorted([*DOCUMENTED, *rows("Missed")]) == folders
     assert DOCUMENTED.keys() == CAUSES.keys()
-    figures = list(map(int, re.findall(r"\d+", PAGE.splitlines()[2])))
+    figures = list(map(int, re.findall(r"\d+", PAGE.splitlines()[0])))
     assert figures == [len(folders), len(rows("Warned")), len(rows("Missed"))]
 
 

@@ -84,8 +84,8 @@ def sparse(path: Path, size: int, start: str = "") -> Path:
 
 
 def test_the_manual_lists_every_limit() -> None:
-    """The table in docs/limits.md has the value of each constant, in their order."""
-    page = (Path(__file__).parents[3] / "docs" / "limits.md").read_text()
+    """The table in docs/input-files.md has the value of each constant, in their order."""
+    page = (Path(__file__).parents[3] / "docs" / "input-files.md").read_text()
     units = {"MiB": limits.MIB, "GiB": limits.GIB}
     rows = re.findall(r"^\|[^|]+\| ([\d,]+) (\w+) \|", page, re.MULTILINE)
     constants = [v for name, v in vars(limits).items() if type(v) is int and name not in {"MIB", "GIB"}]

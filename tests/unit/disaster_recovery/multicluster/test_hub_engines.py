@@ -29,7 +29,7 @@ from pytest_k8sha.suites.failover.federation_sample import outage
 from pytest_k8sha.systems.karmada.failover import TAINT_POLICY
 from tests.third_party import program
 
-MANUAL = (Path(__file__).parents[4] / "docs" / "federation.md").read_text()
+MANUAL = (Path(__file__).parents[4] / "docs" / "multi-cluster.md").read_text().partition("## Federation engines")[2]
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", MANUAL, re.DOTALL)
 OBJECTS = Order("trial", "first", {}).objects
 WEST_ONLY = ClusterOverride("west", Key.of(OBJECTS[0]), ("data", "a/b"), "only-in-west")

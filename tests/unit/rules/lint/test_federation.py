@@ -245,7 +245,7 @@ def test_a_rule_is_silent_without_a_certain_mistake(reason: str) -> None:
 
 
 def test_every_rule_has_a_case_and_is_documented() -> None:
-    manual = (Path(__file__).parents[4] / "docs" / "federation.md").read_text()
+    manual = (Path(__file__).parents[4] / "docs" / "multi-cluster.md").read_text()
     assert {rule.id for rule in RULES} <= {case[0].split()[0] for case in MISTAKES}
     assert [rule.id for rule in RULES if f"| {rule.id} |" not in manual] == []
 

@@ -138,7 +138,7 @@ def test_the_examples_are_as_their_schemas_say() -> None:
     check.validate(example)
     example["services"][0]["rto"] = -1
     assert not check.is_valid(example)
-    shown = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs" / "restore.md").read_text(), re.DOTALL)
+    shown = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs" / "backups.md").read_text(), re.DOTALL)
     assert len(shown) > 1
     for text in shown:
         found = yaml.safe_load(text)
