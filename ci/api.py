@@ -11,6 +11,8 @@ import inspect
 import re
 import sys
 import textwrap
+from dataclasses import is_dataclass
+from enum import Enum
 from functools import cache
 from importlib import import_module
 from itertools import pairwise
@@ -133,13 +135,15 @@ def _describe(name: str, value: Any) -> list[str]:
     public = {other for _, other in offered()}
     bases = [b.__name__ for b in value.__bases__ if b.__name__ in public or not b.__module__.startswith("pytest_k8sha")]
     header = f"class {name}({', '.join(bases)})".replace("(object)", "").replace("()", "")
-    if "__dataclass_fields__" in vars(value):
+    if is_dataclass(value):
         header = f"@dataclass\n{header}"
     constructor = members.get("__init__", members.get("__new__", (None, "")))[0]
     if isinstance(constructor, ast.FunctionDef):
         signature = _code(f"{header}:\n    def {constructor.name}", _parameters(constructor), ": ...")
     else:
         signature = f"```python\n{header}: ...\n```"
+    if not (is_dataclass(value) or issubclass(value, Enum | tuple)):  # the order of fields and of levels has a meaning
+        members = dict(sorted(members.items()))
     return [signature, _text(text), *_members(members)]
 
 

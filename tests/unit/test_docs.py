@@ -6,6 +6,8 @@ import re
 import sys
 from pathlib import Path
 
+import pytest
+
 from pytest_k8sha.core import processes
 from tests.unit.compat import record, surface
 
@@ -18,6 +20,21 @@ def test_made_pages_are_fresh() -> None:
     option that a command had when another test first invoked it."""
     done = processes.run([sys.executable, ROOT / "ci" / "docs", "--check", "--no-site"], timeout=300, check=False)
     assert done.code == 0, done.stderr
+
+
+def test_the_site_builds_and_loads_nothing_from_other_hosts(tmp_path: Path) -> None:
+    """A broken link or anchor, or a page that is not in the navigation, fails the build. `tests/boundary` fails the
+    test if the build connects to another host."""
+    pytest.importorskip("material", reason="MkDocs Material is not installed: install the dev extra")
+    command = [sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", tmp_path]
+    done = processes.run(command, timeout=300, cwd=ROOT, check=False)
+    assert done.code == 0, done.stderr
+    assert (tmp_path / "search" / "search_index.json").exists()
+    # The theme's script fetches the statistics of a repository, and the program that draws Mermaid diagrams.
+    remote = re.compile(r'<(?!a )\w+ [^>]*(?:src|href)="(?:https?:)?//[^"]*|data-md-component="source"|class="mermaid"')
+    assert {
+        page.name: match[0] for page in tmp_path.rglob("*.html") if (match := remote.search(page.read_text()))
+    } == {}
 
 
 def anchors(page: Path) -> set[str]:

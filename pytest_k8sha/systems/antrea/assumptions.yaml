@@ -3,7 +3,7 @@ source: https://raw.githubusercontent.com/antrea-io/antrea/02c316100935bab3b2516
 versions: []
 groups:
 - antrea.io
-page: network.md
+page: network-isolation.md
 read: the names, namespaces and directions of its policies
 assumed:
   policies:

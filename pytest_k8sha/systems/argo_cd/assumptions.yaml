@@ -2,7 +2,7 @@ system: Argo CD ApplicationSet
 source: https://github.com/argoproj/argo-cd
 versions: [v3.5.1]
 groups: [argoproj.io]
-page: federation.md
+page: multi-cluster.md
 read: the generators, the template and the status of each ApplicationSet
 levels: [manifests, state]
 assumed:

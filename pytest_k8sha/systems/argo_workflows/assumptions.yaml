@@ -2,7 +2,7 @@ system: Argo Workflows
 source: https://github.com/argoproj/argo-workflows
 versions: [v4.0.5]
 groups: [argoproj.io]
-page: response-workflows.md
+page: drills.md
 read: the templates, parameters and scripts of workflows, and the phase of the workflow that a drill starts
 levels: [manifests, state, behaviour]
 ran: v4.0.5

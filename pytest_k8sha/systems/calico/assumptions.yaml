@@ -4,7 +4,7 @@ versions: []
 groups:
 - projectcalico.org
 - operator.tigera.io
-page: network-addons.md
+page: network-infrastructure.md
 read: its policies, tiers and network sets; IP pools, BGP and Felix settings, the Installation and `calico-config`; the pods of Typha and calico-node, TigeraStatus and CalicoNodeStatus
 levels: [manifests, state]
 assumed:

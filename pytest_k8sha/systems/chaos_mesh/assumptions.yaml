@@ -2,7 +2,7 @@ system: Chaos Mesh
 source: https://github.com/chaos-mesh/chaos-mesh
 versions: [v2.6.0, v2.8.3]
 groups: [chaos-mesh.org, pingcap.com]
-page: chaos.md
+page: chaos-mesh.md
 read: experiments, Schedules and Workflows, and the status that the controller writes
 levels: [manifests, state, behaviour]
 ran: "a development build after 2.8.3"

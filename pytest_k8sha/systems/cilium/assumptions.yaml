@@ -3,7 +3,7 @@ source: https://docs.cilium.io/en/stable/security/policy/caveats/
 versions: []
 groups:
 - cilium.io
-page: network-addons.md
+page: network-infrastructure.md
 read: its policies, `cilium-config` and Helm values; the pods of its agents, operator and Hubble Relay; CiliumNodes, CiliumEndpoints, address pools and global Services
 levels: [manifests, state, behaviour]
 ran: v1.20.5

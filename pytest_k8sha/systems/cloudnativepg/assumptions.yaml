@@ -2,7 +2,7 @@ system: CloudNativePG
 source: https://github.com/cloudnative-pg/cloudnative-pg
 versions: [v1.22.0, v1.30.0]
 groups: [cnpg.io]
-page: stateful.md
+page: databases.md
 read: pods by their labels, the servers by `psql` in them, and Cluster, Backup and ScheduledBackup
 levels: [state, behaviour]
 ran: "1.30.2"

@@ -2,7 +2,7 @@ system: Cluster API
 source: https://github.com/kubernetes-sigs/cluster-api
 versions: [v1.14.0]
 groups: [cluster.x-k8s.io]
-page: virtual-clusters.md
+page: tenancy-models.md
 read: >-
   each Cluster, KubeadmControlPlane, MachineDeployment and MachineHealthCheck, in v1beta1 or v1beta2, and the Secret with
   a guest's kubeconfig

@@ -3,7 +3,7 @@ source: https://github.com/hashicorp/consul-k8s
 versions: [v2.0.3]
 groups:
 - consul.hashicorp.com
-page: meshes.md
+page: service-meshes.md
 read: ServiceIntentions, ServiceResolvers, ServiceSplitters and ExportedServices; the condition Synced; mesh gateways
 levels: [manifests, state]
 assumed:

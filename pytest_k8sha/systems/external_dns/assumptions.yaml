@@ -2,7 +2,7 @@ system: external-dns
 source: https://github.com/kubernetes-sigs/external-dns
 versions: [v0.21.0, v0.22.0]
 groups: [externaldns.k8s.io]
-page: load-balancers.md
+page: network-infrastructure.md
 read: the flags of its Deployment, DNSEndpoints, and its annotations on Services, Ingresses and their KubeFed overrides
 levels: [manifests, state]
 assumed:

@@ -2,7 +2,7 @@ system: Flux
 source: https://github.com/fluxcd/kustomize-controller
 versions: [v1.9.4]
 groups: [toolkit.fluxcd.io]
-page: federation.md
+page: multi-cluster.md
 read: the dependencies, the target cluster and the status of each Kustomization and HelmRelease; the status of each GitRepository
 levels: [manifests, state]
 assumed:

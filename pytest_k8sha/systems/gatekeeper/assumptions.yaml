@@ -2,7 +2,7 @@ system: Gatekeeper
 source: https://github.com/open-policy-agent/gatekeeper
 versions: [v3.14.0, v3.23.1]
 groups: [gatekeeper.sh, constraints.gatekeeper.sh]
-page: tenancy.md
+page: tenant-isolation.md
 read: the response of the API server when its webhook denies an object; the selectors of constraints
 levels: [manifests, state, behaviour]
 ran: "3.23.1"

@@ -2,7 +2,7 @@ system: Argo CD and Flux
 source: https://argo-cd.readthedocs.io/en/stable/user-guide/resource_tracking/
 versions: []
 groups: [argoproj.io, toolkit.fluxcd.io]
-page: failover.md
+page: multi-cluster.md
 read: the labels and annotations by which they track objects, which are not drift
 assumed:
   argo_cd:

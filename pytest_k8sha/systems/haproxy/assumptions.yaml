@@ -2,7 +2,7 @@ system: HAProxy
 source: https://github.com/haproxy/haproxy
 versions: [v2.6.0, v3.4.0]
 groups: []
-page: load-balancers.md
+page: network-infrastructure.md
 read: haproxy.cfg, as a file or in a ConfigMap; the runtime API, by which `k8sha failover gate` moves traffic
 levels: [manifests, state, behaviour]
 ran: 2.6.12

@@ -3,7 +3,7 @@ source: https://istio.io/latest/docs/reference/config/security/authorization-pol
 versions: []
 groups:
 - istio.io
-page: meshes.md
+page: service-meshes.md
 levels: [manifests, state, behaviour]
 ran: 1.32-dev (eed52ebb66ad) with plain Envoy 1.40
 read: routes, gateways, access policies, the mesh configuration and the names in remote secrets; in manifests, also IstioOperators

@@ -2,7 +2,7 @@ system: Kamaji
 source: https://github.com/clastix/kamaji
 versions: [v1.0.0]
 groups: [kamaji.clastix.io]
-page: virtual-clusters.md
+page: tenancy-models.md
 read: each TenantControlPlane and DataStore, and the Secret with a guest's kubeconfig
 levels: [manifests, state]
 assumed:

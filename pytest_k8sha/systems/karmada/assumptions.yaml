@@ -2,7 +2,7 @@ system: Karmada
 source: https://github.com/karmada-io/karmada
 versions: [v1.18.2, HEAD]
 groups: [karmada.io]
-page: federation.md
+page: multi-cluster.md
 read: propagation, override and taint policies; the conditions of each Cluster and binding
 levels: [manifests, state, behaviour]
 ran: v1.18.2

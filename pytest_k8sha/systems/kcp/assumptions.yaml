@@ -2,7 +2,7 @@ system: kcp
 source: https://github.com/kcp-dev/kcp
 versions: [v0.32.3]
 groups: [tenancy.kcp.io, apis.kcp.io]
-page: virtual-clusters.md
+page: tenancy-models.md
 read: the Workspaces and APIBindings of one workspace
 levels: [manifests, state]
 assumed:

@@ -2,7 +2,7 @@ system: Keepalived
 source: https://github.com/acassen/keepalived
 versions: [v2.2.7]
 groups: []
-page: load-balancers.md
+page: network-infrastructure.md
 read: keepalived.conf, as a file or in a ConfigMap; the addresses of its hosts, through commands that you declare
 levels: [manifests, state, behaviour]
 ran: 2.2.7

@@ -2,7 +2,7 @@ system: kind
 source: https://kind.sigs.k8s.io/
 versions: []
 groups: [kind.x-k8s.io]
-page: kind.md
+page: installing.md
 read: the labels, states and ports of node containers
 assumed:
   cluster:

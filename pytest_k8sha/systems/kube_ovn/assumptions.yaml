@@ -3,7 +3,7 @@ source: https://raw.githubusercontent.com/kubeovn/docs/0359bda348ed66608dd5953a0
 versions: []
 groups:
 - kubeovn.io
-page: network.md
+page: network-isolation.md
 read: the names of security groups, and of subnets that filter traffic
 assumed:
   filtering:

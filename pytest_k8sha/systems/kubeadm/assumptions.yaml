@@ -2,7 +2,7 @@ system: kubeadm
 source: https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 versions: []
 groups: []
-page: load-balancers.md
+page: network-infrastructure.md
 read: a ClusterConfiguration, as a file; its address ranges in the ConfigMap `kubeadm-config`
 levels: [manifests, state]
 assumed:

@@ -2,7 +2,7 @@ system: KubeFed
 source: https://github.com/kubernetes-retired/kubefed
 versions: [v0.10.0]
 groups: [kubefed.io]
-page: federation.md
+page: multi-cluster.md
 read: the template, placement, overrides and status of federated objects; each ReplicaSchedulingPreference and KubeFedCluster
 levels: [manifests, state, behaviour]
 ran: v0.10.0

@@ -3,7 +3,7 @@ source: https://raw.githubusercontent.com/kumahq/kuma/00c6087bf394741cfa3ce2fbab
 versions: []
 groups:
 - kuma.io
-page: network.md
+page: network-isolation.md
 read: the names of MeshTrafficPermissions
 assumed:
   policies:

@@ -2,7 +2,7 @@ system: Kyverno
 source: https://github.com/kyverno/kyverno
 versions: [v1.12.0, v1.19.1]
 groups: [kyverno.io]
-page: tenancy.md
+page: tenant-isolation.md
 read: the response of the API server when its webhook denies an object; what the rules of a ClusterPolicy or Policy match
 levels: [state, behaviour]
 ran: "1.19.1"

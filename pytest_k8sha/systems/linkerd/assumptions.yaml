@@ -4,7 +4,7 @@ versions: []
 groups:
 - linkerd.io
 - smi-spec.io
-page: meshes.md
+page: service-meshes.md
 read: its policies, routes, profiles, Links and mirrored Services, and TrafficSplits
 levels: [manifests, state]
 assumed:

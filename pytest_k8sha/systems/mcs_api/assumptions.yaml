@@ -2,7 +2,7 @@ system: Multi-Cluster Services API
 source: https://github.com/kubernetes-sigs/mcs-api
 versions: [v0.1.0, v0.5.0]
 groups: [multicluster.x-k8s.io]
-page: failover.md
+page: multi-cluster.md
 read: ServiceExports and ServiceImports of each cluster
 levels: [state]
 assumed:

@@ -2,7 +2,7 @@ system: MetalLB
 source: https://github.com/metallb/metallb
 versions: [v0.16.1]
 groups: [metallb.io]
-page: load-balancers.md
+page: network-infrastructure.md
 read: IPAddressPools, the advertisements that select them, and the addresses that Services request
 levels: [manifests, state]
 assumed:

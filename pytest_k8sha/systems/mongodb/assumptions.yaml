@@ -2,7 +2,7 @@ system: MongoDB
 source: https://www.mongodb.com/docs/manual/
 versions: []
 groups: []
-page: stateful.md
+page: databases.md
 read: the role, replica set configuration and collections of each server, with `mongosh` or `mongo` in its pod, or with PyMongo
 levels: [manifests, state, behaviour]
 ran: "8.0"

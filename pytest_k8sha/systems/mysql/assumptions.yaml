@@ -2,7 +2,7 @@ system: MySQL, MariaDB and Percona Server
 source: https://dev.mysql.com/doc/
 versions: []
 groups: []
-page: stateful.md
+page: databases.md
 read: the role, replication state and tables of each server, with `mysql` or `mariadb` in its pod
 levels: [manifests, state, behaviour]
 ran: "MySQL 9, MariaDB 10.11"

@@ -2,7 +2,7 @@ system: Open Cluster Management
 source: https://github.com/open-cluster-management-io/api
 versions: [v1.3.0]
 groups: [open-cluster-management.io]
-page: federation.md
+page: multi-cluster.md
 read: each ManagedCluster, Placement, ManagedClusterSetBinding, ManifestWork and ManifestWorkReplicaSet
 levels: [manifests, state]
 assumed:

@@ -3,7 +3,7 @@ source: https://docs.redhat.com/en/documentation/red_hat_openshift/4.21/plan-nw_
 versions: []
 groups:
 - k8s.ovn.org
-page: network.md
+page: network-isolation.md
 read: the names of user-defined networks and egress firewalls
 assumed:
   networks:

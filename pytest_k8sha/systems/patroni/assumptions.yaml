@@ -2,7 +2,7 @@ system: Patroni
 source: https://github.com/patroni/patroni
 versions: [v3.0.0, v4.1.4]
 groups: []
-page: stateful.md
+page: databases.md
 read: pods by their labels, and the servers by `psql` in them
 levels: [state, behaviour]
 ran: "3.0.2"

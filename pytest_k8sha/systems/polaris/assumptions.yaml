@@ -2,7 +2,7 @@ system: Polaris
 source: https://github.com/FairwindsOps/polaris
 versions: [v10.2.2]
 groups: [polaris.fairwinds.com]
-page: tenancy-models.md
+page: tenant-isolation.md
 read: the registration of its webhook; the flags of the Deployment behind it, and the ConfigMap with its configuration
 levels: [manifests, state, behaviour]
 ran: v10.2.2

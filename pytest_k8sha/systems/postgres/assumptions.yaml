@@ -2,7 +2,7 @@ system: PostgreSQL
 source: https://www.postgresql.org/docs/
 versions: []
 groups: []
-page: stateful.md
+page: databases.md
 read: the role, replication state and tables of each server, with `psql` in its pod
 levels: [manifests, state, behaviour]
 ran: "15"

@@ -2,7 +2,7 @@ system: Redis and Valkey
 source: https://valkey.io/docs/
 versions: []
 groups: []
-page: stateful.md
+page: databases.md
 read: the role, replication state and keys of each server, with `redis-cli` or `valkey-cli` in its pod
 levels: [manifests, state, behaviour]
 ran: "Redis 7, Valkey 9"

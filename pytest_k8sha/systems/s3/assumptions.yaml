@@ -2,7 +2,7 @@ system: S3
 source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/
 versions: []
 groups: []
-page: restore.md
+page: backups.md
 read: the list of objects in a bucket, and its encryption, versioning and Object Lock settings; the retention of the newest backup
 levels: [manifests, state, behaviour]
 ran: "MinIO, RELEASE.2025-01-20"

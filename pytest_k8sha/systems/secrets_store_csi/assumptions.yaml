@@ -2,7 +2,7 @@ system: Secrets Store CSI Driver
 source: https://secrets-store-csi-driver.sigs.k8s.io/
 versions: []
 groups: [secrets-store.csi.x-k8s.io]
-page: restarts.md
+page: availability.md
 read: the SecretProviderClasses that pods mount
 assumed:
   synced_secrets:

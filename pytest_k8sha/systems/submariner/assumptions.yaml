@@ -2,7 +2,7 @@ system: Submariner
 source: https://github.com/submariner-io/lighthouse
 versions: [v0.15.0, v0.18.1]
 groups: [submariner.io]
-page: meshes.md
+page: service-meshes.md
 read: Gateways and their connections, Clusters, Endpoints, the Submariner and Broker resources; its ServiceExports and ServiceImports
 levels: [manifests, state]
 assumed:

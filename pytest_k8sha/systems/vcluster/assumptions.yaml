@@ -2,7 +2,7 @@ system: vcluster
 source: https://github.com/loft-sh/vcluster
 versions: [v0.20.6, v0.36.1]
 groups: [vcluster.loft.sh]
-page: virtual-clusters.md
+page: tenancy-models.md
 read: >-
   its values, also in the layout before 0.20; on the host, its Service, workloads and NetworkPolicies, and the Secrets
   with its values and its kubeconfig

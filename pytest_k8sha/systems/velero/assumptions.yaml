@@ -2,7 +2,7 @@ system: Velero
 source: https://github.com/vmware-tanzu/velero
 versions: [v1.15.0, v1.18.1]
 groups: [velero.io]
-page: restore.md
+page: backups.md
 read: backups in the object store, Schedules, BackupStorageLocations and resource policies
 levels: [manifests, state, behaviour]
 ran: "1.18.3"

@@ -2,7 +2,7 @@ system: Zalando's Postgres Operator
 source: https://github.com/zalando/postgres-operator
 versions: [v1.10.0, v2.0.1]
 groups: []
-page: stateful.md
+page: databases.md
 read: pods by their labels, and the servers by `psql` in them
 assumed:
   application:
