@@ -1,57 +1,106 @@
 """The public API for the package of an outside system. See docs/writing-systems.md.
 
-Names are resolved on first use, so that declaring a system imports no Kubernetes client.
+Names are imported on first use, so that declaring a system imports no Kubernetes client.
 """
 
 from __future__ import annotations
 
+import ast
+from dataclasses import dataclass
 from importlib import import_module
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import Lazy as Lazy
 from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
 
-if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does the same at run time
+if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through `_exports`, at run time
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+
+    from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
+    from pytest_k8sha.clusters.kube.changes import PackageFormat as PackageFormat
+    from pytest_k8sha.clusters.kube.discovery import Kind as Kind
+    from pytest_k8sha.clusters.kube.objects import annotations_of as annotations_of
+    from pytest_k8sha.clusters.kube.objects import condition as condition
+    from pytest_k8sha.clusters.kube.objects import is_being_deleted as is_being_deleted
+    from pytest_k8sha.clusters.kube.objects import labels_of as labels_of
+    from pytest_k8sha.clusters.kube.objects import name_of as name_of
+    from pytest_k8sha.clusters.kube.objects import owner_of as owner_of
+    from pytest_k8sha.clusters.kube.objects import value_at as value_at
+    from pytest_k8sha.clusters.kube.resources import Object as Object
+    from pytest_k8sha.clusters.kube.selectors import selects as selects
     from pytest_k8sha.clusters.providers.base import Provider as Provider
+    from pytest_k8sha.clusters.spec import TenantOrder as TenantOrder
     from pytest_k8sha.clusters.undo import UndoHandler as UndoHandler
     from pytest_k8sha.clusters.undo import begin, end
-    from pytest_k8sha.clusters.verbs.custom_readiness import ReadinessRule as ReadinessRule
+    from pytest_k8sha.core.add_ons import DriftRule as DriftRule
+    from pytest_k8sha.core.add_ons import ExemptingAnnotation as ExemptingAnnotation
+    from pytest_k8sha.core.add_ons import GracefulShutdown as GracefulShutdown
+    from pytest_k8sha.core.add_ons import IgnoredMetadata as IgnoredMetadata
+    from pytest_k8sha.core.add_ons import ManagedService as ManagedService
+    from pytest_k8sha.core.add_ons import PublicBindings as PublicBindings
+    from pytest_k8sha.core.add_ons import ReadinessRule as ReadinessRule
+    from pytest_k8sha.core.add_ons import SidecarInjector as SidecarInjector
+    from pytest_k8sha.core.add_ons import SingletonProgram as SingletonProgram
+    from pytest_k8sha.core.add_ons import VirtualAddressSystem as VirtualAddressSystem
+    from pytest_k8sha.core.errors import ApiError as ApiError
+    from pytest_k8sha.core.errors import EnvironmentFailure as EnvironmentFailure
+    from pytest_k8sha.core.errors import FileProblems as FileProblems
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
+    from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
+    from pytest_k8sha.core.errors import RequestError as RequestError
+    from pytest_k8sha.core.errors import UsageError as UsageError
+    from pytest_k8sha.core.errors import WaitTimeout as WaitTimeout
     from pytest_k8sha.core.finding import Finding as Finding
+    from pytest_k8sha.core.fix import Fix as Fix
+    from pytest_k8sha.core.model import Impact as Impact
+    from pytest_k8sha.core.model import ObjectRef as ObjectRef
+    from pytest_k8sha.core.model import nonce as nonce
+    from pytest_k8sha.core.safety.free_text import redact_text as redact_text
+    from pytest_k8sha.core.wait import eventually as eventually
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore as DumpRestore
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import DumpBucket
+    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan, RestorePlanSection
     from pytest_k8sha.disaster_recovery.databases.engine import Engine as Engine
     from pytest_k8sha.disaster_recovery.databases.engine import Replication as Replication
     from pytest_k8sha.disaster_recovery.databases.engine import Server as Server
     from pytest_k8sha.disaster_recovery.databases.engine import Session as Session
     from pytest_k8sha.disaster_recovery.databases.engine import Status as Status
+    from pytest_k8sha.disaster_recovery.databases.failover_trial import FailoverRemedies
     from pytest_k8sha.disaster_recovery.databases.operators import Connection as Connection
     from pytest_k8sha.disaster_recovery.databases.operators import Database as Database
     from pytest_k8sha.disaster_recovery.databases.operators import DatabaseOperator as DatabaseOperator
     from pytest_k8sha.disaster_recovery.failover.plan import MechanismKind as MechanismKind
     from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertSource as AlertSource
     from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher as AlertWatcher
-    from pytest_k8sha.disaster_recovery.multicluster.drift import DriftRule as DriftRule
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine as FederationEngine
+    from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine as HubEngine
+    from pytest_k8sha.drills.backups import DatastoreBackup
     from pytest_k8sha.drills.workflow_engines import WorkflowEngine as WorkflowEngine
     from pytest_k8sha.drills.workflow_engines import WorkflowStatus as WorkflowStatus
     from pytest_k8sha.faults.chaos.engine import ChaosEngine as ChaosEngine
+    from pytest_k8sha.faults.chaos.engine import ContainerKiller as ContainerKiller
     from pytest_k8sha.faults.chaos.engine import ManifestEngine as ManifestEngine
+    from pytest_k8sha.faults.chaos.engine import PartitionBackend as PartitionBackend
     from pytest_k8sha.faults.chaos.faults import node_fault as node_fault
     from pytest_k8sha.faults.chaos.faults import pod_fault as pod_fault
+    from pytest_k8sha.faults.chaos.spec import ManifestFormat as ManifestFormat
     from pytest_k8sha.faults.meshes.mesh import ClusterFailover as ClusterFailover
     from pytest_k8sha.faults.meshes.mesh import Enrollment as Enrollment
     from pytest_k8sha.faults.meshes.mesh import MeshService as MeshService
     from pytest_k8sha.faults.meshes.mesh import ServiceMesh as ServiceMesh
+    from pytest_k8sha.faults.probes.ledger_stores import LedgerStore
     from pytest_k8sha.faults.probes.measurement import Measurement as Measurement
     from pytest_k8sha.faults.probes.metric_sources import MetricsClient as MetricsClient
     from pytest_k8sha.faults.probes.metric_sources import MetricSource as MetricSource
     from pytest_k8sha.faults.probes.stores import SqlRefused as SqlRefused
     from pytest_k8sha.faults.probes.writes import Outcome as Outcome
     from pytest_k8sha.faults.probes.writes import Record as Record
+    from pytest_k8sha.reports.nightly.store import Store
     from pytest_k8sha.rules.address_ranges import AddressRange as AddressRange
     from pytest_k8sha.rules.address_ranges import Membership as Membership
     from pytest_k8sha.rules.address_ranges import RangeSource as RangeSource
@@ -60,97 +109,149 @@ if TYPE_CHECKING:  # `X as X` exports a name to type checkers; `_EXPORTS` does t
     from pytest_k8sha.rules.lint.config_files import ConfigFormat as ConfigFormat
     from pytest_k8sha.rules.lint.custom_resources import PassiveResources as PassiveResources
     from pytest_k8sha.rules.lint.skipped import ReleaseKind as ReleaseKind
+    from pytest_k8sha.rules.tenancy.default_permissions import DefaultPermissions
     from pytest_k8sha.rules.tenancy.guests.model import GuestModel as GuestModel
     from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceManager as NamespaceManager
     from pytest_k8sha.rules.tenancy.network.addons import NetworkAddon as NetworkAddon
+    from pytest_k8sha.rules.tenancy.network.addons import PolicyEffect as PolicyEffect
     from pytest_k8sha.rules.tenancy.policy_engines import AdmissionEngine as AdmissionEngine
-    from pytest_k8sha.rules.tenancy.policy_engines import ExemptingAnnotation as ExemptingAnnotation
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel as TenancyModel
+    from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
     from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind as WorkloadKind
     from pytest_k8sha.rules.workloads.ingresses import IngressController as IngressController
-    from pytest_k8sha.rules.workloads.injectors import SidecarInjector as SidecarInjector
-    from pytest_k8sha.rules.workloads.objects import Object as Object
+    from pytest_k8sha.rules.workloads.network_components import FlowRelay as FlowRelay
+    from pytest_k8sha.rules.workloads.network_components import NetworkComponent as NetworkComponent
+    from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscaler as NodeAutoscaler
+    from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
     from pytest_k8sha.rules.workloads.operators import WorkloadOperator as WorkloadOperator
     from pytest_k8sha.rules.workloads.resource_checks import Problem as Problem
     from pytest_k8sha.rules.workloads.resource_checks import resource_check as resource_check
     from pytest_k8sha.rules.workloads.route_apis import RouteAPI as RouteAPI
+    from pytest_k8sha.suites.availability.ingress_certificates import CertificateIssuer, TlsHost
+    from pytest_k8sha.suites.restore.volumes import ClaimSource
 
     begin_fault = begin
     end_fault = end
 
-_EXPORTS = {
-    "AddressRange": "rules.address_ranges:AddressRange",
-    "AdmissionEngine": "rules.tenancy.policy_engines:AdmissionEngine",
-    "AlertSource": "disaster_recovery.failover.scenarios.alert_watch:AlertSource",
-    "AlertWatcher": "disaster_recovery.failover.scenarios.alert_watch:AlertWatcher",
-    "ChaosEngine": "faults.chaos.engine:ChaosEngine",
-    "Cluster": "clusters.cluster:Cluster",
-    "ClusterFailover": "faults.meshes.mesh:ClusterFailover",
-    "ConfigFormat": "rules.lint.config_files:ConfigFormat",
-    "Connection": "disaster_recovery.databases.operators:Connection",
-    "Database": "disaster_recovery.databases.operators:Database",
-    "DatabaseOperator": "disaster_recovery.databases.operators:DatabaseOperator",
-    "DeploymentTool": "clusters.kube.changes:DeploymentTool",
-    "DriftRule": "disaster_recovery.multicluster.drift:DriftRule",
-    "DumpRestore": "disaster_recovery.backup.databases.dump_restore:DumpRestore",
-    "Engine": "disaster_recovery.databases.engine:Engine",
-    "Enrollment": "faults.meshes.mesh:Enrollment",
-    "ExemptingAnnotation": "rules.tenancy.policy_engines:ExemptingAnnotation",
-    "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
-    "Finding": "core.finding:Finding",
-    "GuestModel": "rules.tenancy.guests.model:GuestModel",
-    "Inconclusive": "core.errors:Inconclusive",
-    "IngressController": "rules.workloads.ingresses:IngressController",
-    "Judge": "rules.judge:Judge",
-    "ManifestEngine": "faults.chaos.engine:ManifestEngine",
-    "Measurement": "faults.probes.measurement:Measurement",
-    "MechanismKind": "disaster_recovery.failover.plan:MechanismKind",
-    "Membership": "rules.address_ranges:Membership",
-    "MeshService": "faults.meshes.mesh:MeshService",
-    "MetricSource": "faults.probes.metric_sources:MetricSource",
-    "MetricsClient": "faults.probes.metric_sources:MetricsClient",
-    "NamespaceManager": "rules.tenancy.namespace_owners:NamespaceManager",
-    "NetworkAddon": "rules.tenancy.network.addons:NetworkAddon",
-    "NotEvaluated": "core.errors:NotEvaluated",
-    "Object": "rules.workloads.objects:Object",
-    "Outcome": "faults.probes.writes:Outcome",
-    "PassiveResources": "rules.lint.custom_resources:PassiveResources",
-    "Problem": "rules.workloads.resource_checks:Problem",
-    "Provider": "clusters.providers.base:Provider",
-    "RangeSource": "rules.address_ranges:RangeSource",
-    "ReadinessRule": "clusters.verbs.custom_readiness:ReadinessRule",
-    "Record": "faults.probes.writes:Record",
-    "ReleaseKind": "rules.lint.skipped:ReleaseKind",
-    "Replication": "disaster_recovery.databases.engine:Replication",
-    "RouteAPI": "rules.workloads.route_apis:RouteAPI",
-    "Server": "disaster_recovery.databases.engine:Server",
-    "ServiceMesh": "faults.meshes.mesh:ServiceMesh",
-    "Session": "disaster_recovery.databases.engine:Session",
-    "SidecarInjector": "rules.workloads.injectors:SidecarInjector",
-    "SqlRefused": "faults.probes.stores:SqlRefused",
-    "Status": "disaster_recovery.databases.engine:Status",
-    "TenancyModel": "rules.tenancy.tenant:TenancyModel",
-    "UndoHandler": "clusters.undo:UndoHandler",
-    "WorkflowEngine": "drills.workflow_engines:WorkflowEngine",
-    "WorkflowStatus": "drills.workflow_engines:WorkflowStatus",
-    "WorkloadKind": "rules.workloads.custom_kinds:WorkloadKind",
-    "WorkloadOperator": "rules.workloads.operators:WorkloadOperator",
-    "begin_fault": "clusters.undo:begin",
-    "check": "rules.catalogue:check",
-    "end_fault": "clusters.undo:end",
-    "node_fault": "faults.chaos.faults:node_fault",
-    "pod_fault": "faults.chaos.faults:pod_fault",
-    "resource_check": "rules.workloads.resource_checks:resource_check",
-}
+
+@dataclass(kw_only=True, eq=False)
+class AddOn:
+    """Facts about a system that the bundled checks take into account. Write it in the system's ``__init__.py``::
+
+        AddOn(namespaces=["kuma-system"], sidecar_injectors=[SidecarInjector("kuma-sidecar")])
+
+    Each field is a list, or a `Lazy.part` that names one.
+    """
+
+    namespaces: Sequence[str] | Lazy = ()
+    """Its usual namespaces, in which ``*`` matches any text. ``k8sha tenants find`` assigns them to the platform,
+    unless a label names a tenant. Unlike `System.namespaces`, they are not excluded from faults and workload checks."""
+    managed_namespaces: Sequence[str] | Lazy = ()
+    """The namespaces that a cloud provider or distribution manages: names, or prefixes followed by ``*``."""
+    template_hash_labels: Sequence[str] | Lazy = ()
+    """The labels that distinguish the ReplicaSets of one of its workloads, as ``pod-template-hash`` does."""
+    background_deletions: Sequence[tuple[str, str]] | Lazy = ()
+    """The API group and name of each resource whose foreground deletion never completes."""
+    enforcement_settings: Sequence[str] | Lazy = ()
+    """The setting that makes one of its policies deny requests. Remedies quote it."""
+    readiness_rules: Sequence[ReadinessRule] | Lazy = ()
+    drift_rules: Sequence[DriftRule] | Lazy = ()
+    ignored_metadata: Sequence[IgnoredMetadata] | Lazy = ()
+    exempting_annotations: Sequence[ExemptingAnnotation] | Lazy = ()
+    sidecar_injectors: Sequence[SidecarInjector] | Lazy = ()
+    graceful_shutdowns: Sequence[GracefulShutdown] | Lazy = ()
+    singleton_programs: Sequence[SingletonProgram] | Lazy = ()
+    node_bound_pods: Sequence[NodeBoundPods] | Lazy = ()
+    managed_services: Sequence[ManagedService] | Lazy = ()
+    public_bindings: Sequence[PublicBindings] | Lazy = ()
+    default_permissions: Sequence[DefaultPermissions] | Lazy = ()
+    virtual_addresses: Sequence[VirtualAddressSystem] | Lazy = ()
+    internal_imports: Sequence[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] | Lazy = ()
+    """Given the ServiceImports by ``NAMESPACE/NAME`` and the Services, returns those that only the system uses."""
+
+
+@dataclass(kw_only=True, eq=False)
+class DatabaseSystem:
+    """What a database product or its operator adds. Each field is a list, or a `Lazy.part` that names one."""
+
+    engines: Sequence[Engine] | Lazy = ()
+    operators: Sequence[DatabaseOperator] | Lazy = ()
+    remedies: Sequence[FailoverRemedies] | Lazy = ()
+    families: Sequence[Any] | Lazy = ()
+    """How the built-in PostgreSQL support recognizes the pods of an operator."""
+    switchover_kinds: Sequence[tuple[str, str]] | Lazy = ()
+    """The custom resources, as (API group, kind), whose operator releases a pod only after a switchover."""
+
+
+@dataclass(kw_only=True, eq=False)
+class FailoverTool:
+    """What a system adds to failover plans and to the response to an outage. Each field is a list, or a `Lazy.part`
+    that names one."""
+
+    mechanisms: Sequence[MechanismKind] | Lazy = ()
+    alert_sources: Sequence[AlertSource] | Lazy = ()
+    workflow_engines: Sequence[WorkflowEngine] | Lazy = ()
+    subcommands: Sequence[Subcommand] | Lazy = ()
+
+
+@dataclass(kw_only=True, eq=False)
+class IngressSystem:
+    """What a system adds to the checks of inbound traffic. Each field is a list, or a `Lazy.part` that names one."""
+
+    controllers: Sequence[IngressController] | Lazy = ()
+    route_apis: Sequence[RouteAPI] | Lazy = ()
+    certificate_issuers: Sequence[CertificateIssuer] | Lazy = ()
+    tls_hosts: Sequence[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] | Lazy = ()
+    """Returns the hosts in some namespaces for which the system terminates TLS."""
+    host_checks: Sequence[Callable[[Judge, Cluster, Tenant, Tenant], None]] | Lazy = ()
+    """Checks that the routes of one tenant cannot take the host names of another."""
+
+
+@dataclass(kw_only=True, eq=False)
+class StorageSystem:
+    """What a backup tool, a datastore or an object store adds. Each field is a list, or a `Lazy.part` that names
+    one."""
+
+    plan_sections: Sequence[RestorePlanSection] | Lazy = ()
+    plan_validators: Sequence[Callable[[Plan], None]] | Lazy = ()
+    """Validates the files that a restore plan refers to, and raises `FileProblems`."""
+    datastore_backups: Sequence[DatastoreBackup] | Lazy = ()
+    claim_sources: Sequence[ClaimSource] | Lazy = ()
+    dump_buckets: Sequence[Callable[[ApplicationPlan], DumpBucket]] | Lazy = ()
+    """Opens the bucket with the database dumps of an application."""
+    ledger_stores: Sequence[LedgerStore] | Lazy = ()
+    record_stores: Sequence[tuple[str, Callable[[str], Store]]] | Lazy = ()
+    """A URL scheme, such as ``s3``, and the function that opens a store of nightly records with that scheme."""
+
+
+def _exports() -> dict[str, tuple[str, str]]:
+    """Returns the module and name of each export, from this file's block for type checkers."""
+    statements = ast.parse(Path(__file__).read_text(encoding="utf-8")).body
+    block = next(statement.body for statement in statements if isinstance(statement, ast.If))
+    imported, exports = {}, {}
+    for statement in block:
+        if isinstance(statement, ast.ImportFrom):
+            for alias in statement.names:
+                imported[alias.name] = str(statement.module), alias.name
+                if alias.asname:
+                    exports[alias.asname] = imported[alias.name]
+        elif isinstance(statement, ast.Assign):
+            exports[ast.unparse(statement.targets[0])] = imported[ast.unparse(statement.value)]
+    return exports
+
 
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name
-    __all__ = sorted([*_EXPORTS, "Lazy", "ReadRule", "System"])
+    _EXPORTS = _exports()
+
+    _DEFINED = (AddOn, DatabaseSystem, FailoverTool, IngressSystem, Lazy, ReadRule, StorageSystem, System)
+
+    __all__ = sorted([*_EXPORTS, *(defined.__name__ for defined in _DEFINED)])
 
     def __getattr__(name: str) -> object:
         if name not in _EXPORTS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        module, _, attribute = _EXPORTS[name].partition(":")
-        return getattr(import_module(f"pytest_k8sha.{module}"), attribute)
+        module, attribute = _EXPORTS[name]
+        return getattr(import_module(module), attribute)
 
     def __dir__() -> list[str]:
         return __all__

@@ -75,6 +75,13 @@ class _EarlierModules:
             return self._spec(fullname, current, is_package=is_package)
         if name in _PARENTS and not (path and _has_source(fullname, path)):
             return self._spec(fullname, "", is_package=True)
+        if (
+            name.startswith("systems.")
+            and path
+            and not _has_source(fullname, path)
+            and _systems().is_removed_module(name)
+        ):
+            return self._spec(fullname, "", is_package=False)
         return None
 
     def _spec(self, fullname: str, current: str, *, is_package: bool) -> ModuleSpec:
@@ -85,6 +92,7 @@ class _EarlierModules:
 
     def exec_module(self, module: ModuleType) -> None:
         if not (module.__spec__ and module.__spec__.loader_state):
+            _add_earlier_names(module, module.__name__.removeprefix(PACKAGE))
             return
         current = import_module(PACKAGE + module.__spec__.loader_state)
         if module.__spec__.submodule_search_locations is None:
@@ -139,11 +147,22 @@ def _extend(module: ModuleType) -> None:
         module.__class__ = _Package
         for attribute, value in list(scope.items()):  # the package's own code may have imported modules
             setattr(module, attribute, value)
+    _add_earlier_names(module, name)
+    if name == "core.registry":
+        _systems().read_earlier_files(module)
+    restore(module, name)
+
+
+def _systems() -> ModuleType:
+    """Returns `pytest_k8sha._compat.systems`, which a run without systems does not import."""
+    return import_module(f"{__name__}.systems")
+
+
+def _add_earlier_names(module: ModuleType, name: str) -> None:
+    if name.startswith("systems."):
+        _systems().add_earlier_names(module, name)
     if name in NAMES:
         _add_names(module, NAMES[name])
-    if name == "core.registry":
-        import_module(f"{__name__}.systems").read_earlier_files(module)
-    restore(module, name)
 
 
 def _add_names(module: ModuleType, names: dict[str, str]) -> None:

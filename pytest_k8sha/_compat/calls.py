@@ -93,3 +93,7 @@ def timeline(init: Any, self: Any, *args: Any, **fields: Any) -> None:
 finding_ok = property(lambda finding: {"passed": True, "failed": False}.get(finding.verdict))
 finding_open = property(lambda finding: finding.verdict == "inconclusive")
 finding_field = property(lambda finding: finding.location.field)
+
+
+def runs_in(self: Any, container: Any) -> Any:
+    return _current("rules.workloads.singletons").runs_in(self, container)

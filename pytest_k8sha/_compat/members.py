@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from types import ModuleType
 
 MEMBERS = {
+    "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
     "core.finding": {f"Finding.{name}": f":finding_{name}" for name in ("field", "ok", "open")},
     "disaster_recovery.databases.concurrent_writes": {"ConcurrentWrites.await_heard": "await_answers"},
     "plugin.session": {"Session.__init__": ":session"},

@@ -58,6 +58,13 @@ PREFIXES = {
 """Packages and modules that moved with all that they contain. The longest prefix applies."""
 
 MODULES = {
+    "systems.comparison_constants": "_compat.system_constants",
+    "systems.tenancy_constants": "_compat.system_constants",
+    "systems.workload_constants": "_compat.system_constants",
+    "systems.argo_rollouts.earlier_names": "_compat.system_constants",
+    "systems.istio.earlier_names": "_compat.system_constants",
+    "systems.postgres.earlier_names": "_compat.system_constants",
+    "systems.postgres.earlier_scratch": "_compat.postgres_scratch",
     "backup.bia": "disaster_recovery.continuity.bia",
     "backup.databases.base": "disaster_recovery.databases.base",
     "backup.databases.concurrent_writes": "disaster_recovery.databases.concurrent_writes",

@@ -55,7 +55,7 @@ NAMES = {
     },
     "faults.chaos.lint.linter": {"BREAKS": "rules.lint.engine.result:BREAKS"},
     "faults.chaos.preflight": {
-        "HASHES": "systems.comparison_constants:HASHES",
+        "HASHES": "_compat.system_constants:HASHES",
         "absent": "unmatched_names",
         "fewer": "lost_replicas",
         "kin_of": "workload_key",
@@ -87,8 +87,8 @@ NAMES = {
     "cli.verify": {"PROBLEMS": "MAX_PROBLEMS"},
     "disaster_recovery.multicluster.cluster_status": {"ASKED": "LATENCY_SAMPLES", "Sight": "ClusterStatus"},
     "disaster_recovery.multicluster.drift": {
-        "OPTIONAL": "systems.comparison_constants:OPTIONAL",
-        "TRACKING": "systems.comparison_constants:TRACKING",
+        "OPTIONAL": "_compat.system_constants:OPTIONAL",
+        "TRACKING": "_compat.system_constants:TRACKING",
     },
     "disaster_recovery.multicluster.engines": {
         "Each": "EachMember",
@@ -157,9 +157,9 @@ NAMES = {
         "typed_text": "core.yaml_io.models:load_text",
     },
     "clusters.kube.normalize": {
-        "LABELS": "systems.comparison_constants:LABELS",
-        "VELERO": "systems.velero.ignored_metadata:VELERO",
-        "VELERO_CLAIM": "systems.velero.ignored_metadata:VELERO_CLAIM",
+        "LABELS": "_compat.system_constants:LABELS",
+        "VELERO": "systems.velero:VELERO",
+        "VELERO_CLAIM": "systems.velero:VELERO_CLAIM",
         "later": "changed_after_backup",
     },
     "clusters.kube.quantity": {"spell": "format_quantity"},
@@ -167,7 +167,7 @@ NAMES = {
         "KUSTOMIZATIONS": "rules.lint.unrendered:KUSTOMIZATIONS",
         "REFERENCES": "_compat.constants:REFERENCES",
     },
-    "rules.lint.manifest_set": {"CONTROLLER_LABELS": "systems.argo_rollouts.earlier_names:CONTROLLER_LABELS"},
+    "rules.lint.manifest_set": {"CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS"},
     "rules.lint.objects": {
         "GROUPS": "rules.lint.api_versions:GROUPS",
         "SERVED": "rules.lint.api_versions:SERVED",
@@ -196,7 +196,7 @@ NAMES = {
         "RENEWED": "RENEW_INTERVAL",
         "judge_leaders": "faults.probes.leader_leases:judge_leaders",
     },
-    "faults.probes.managed_control_plane": {"SERVICES": "systems.workload_constants:SERVICES"},
+    "faults.probes.managed_control_plane": {"SERVICES": "_compat.system_constants:SERVICES"},
     "faults.probes.measured_duration": {"Spell": "MeasuredDuration"},
     "faults.probes.pod_client": {
         "AGAIN": "RECONNECT_DELAY",
@@ -277,7 +277,7 @@ NAMES = {
     },
     "suites.availability.database_replication": {
         "BEHIND": "MAX_REPLICATION_LAG",
-        "PLUGS": "systems.postgres.earlier_names:PLUGS",
+        "PLUGS": "_compat.system_constants:PLUGS",
     },
     "suites.availability.draining": {"not_in_vain": "require_workloads", "worker": "choose_worker"},
     "suites.availability.encryption_and_audit": {"ARRIVES": "AUDIT_TIMEOUT"},
@@ -295,12 +295,12 @@ NAMES = {
     "suites.availability.ingress_certificates": {
         "Entrance": "TlsHost",
         "ISSUING": "systems.cert_manager.certificate_issuers:ISSUING",
-        "SERVING": "systems.workload_constants:SERVING",
+        "SERVING": "_compat.system_constants:SERVING",
         "Sight": "CertificateSources",
         "look": "judge_hosts",
         "of_listener": "systems.gateway_api.tls_host_finders:of_listener",
     },
-    "suites.availability.ingress_controllers": {"KNOWN": "systems.workload_constants:KNOWN"},
+    "suites.availability.ingress_controllers": {"KNOWN": "_compat.system_constants:KNOWN"},
     "suites.availability.leader_election": {"ENDS": "FAULT_DESCRIPTIONS", "Succession": "LeaderChange"},
     "suites.availability.node_loss": {
         "FREED": "RECREATE_TIMEOUT",
@@ -586,7 +586,7 @@ NAMES = {
         "SOURCE": "systems.submariner.internal_imports:SOURCE",
     },
     "systems.postgres.database": {
-        "FAMILIES": "systems.postgres.earlier_names:FAMILIES",
+        "FAMILIES": "_compat.system_constants:FAMILIES",
         "PostgresSeat": "PostgresConnection",
         "UNHURRIED": "STATEMENT_TIMEOUT",
     },
@@ -602,8 +602,8 @@ NAMES = {
     },
     "systems.postgres.scratch": {
         "DUMPS": "disaster_recovery.backup.databases.dump_files:DUMPS",
-        "Scratch": "systems.postgres.earlier_scratch:Scratch",
-        "running": "systems.postgres.earlier_scratch:running",
+        "Scratch": "_compat.postgres_scratch:Scratch",
+        "running": "_compat.postgres_scratch:running",
         "LARGEST": "disaster_recovery.backup.databases.dump_files:LARGEST",
         "Latest": "disaster_recovery.backup.databases.dump_files:Latest",
         "NEWEST": "disaster_recovery.backup.databases.dump_files:NEWEST",
@@ -622,7 +622,7 @@ NAMES = {
     "systems.velero.trial_restore": {"taken": "restore_duration"},
     "systems.velero.volumes": {"came_back": "judge_restored_files"},
     "rules.tenancy.access": {
-        "EVERYBODY": "systems.tenancy_constants:EVERYBODY",
+        "EVERYBODY": "_compat.system_constants:EVERYBODY",
         "decide": "review_access",
         "offered": "served_pairs",
     },
@@ -649,7 +649,7 @@ NAMES = {
         "words_of": "identifiers_of",
     },
     "rules.tenancy.namespace_owners": {
-        "ADD_ONS": "systems.tenancy_constants:ADD_ONS",
+        "ADD_ONS": "_compat.system_constants:ADD_ONS",
         "CAPSULE": "systems.capsule.namespace_managers:NAME",
         "CAPSULE_GROUP": "systems.capsule.namespace_managers:GROUP_PREFIX",
         "CAPSULE_LABELS": "systems.capsule.namespace_managers:TENANT_LABELS",
@@ -716,7 +716,7 @@ NAMES = {
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.containers": {
         "DEFAULT_GRACE": "rules.workloads.container_shutdown:DEFAULT_GRACE",
-        "DRAINS": "systems.workload_constants:DRAINS",
+        "DRAINS": "_compat.system_constants:DRAINS",
         "GATEKEEPER_DELAY": "systems.gatekeeper.graceful_shutdowns:GATEKEEPER_DELAY",
         "GATEKEEPER_DELAY_SINCE": "systems.gatekeeper.graceful_shutdowns:GATEKEEPER_DELAY_SINCE",
         "PROBES": "rules.workloads.container_probes:PROBES",
@@ -743,17 +743,17 @@ NAMES = {
     },
     "rules.workloads.node_autoscalers": {"USUAL_ZONES": "systems.karpenter.node_autoscalers:USUAL_ZONES"},
     "rules.workloads.node_lifecycle": {
-        "JOINING_TAINTS": "systems.workload_constants:JOINING_TAINTS",
-        "REMOVAL_TAINTS": "systems.workload_constants:REMOVAL_TAINTS",
+        "JOINING_TAINTS": "_compat.system_constants:JOINING_TAINTS",
+        "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",
     },
     "rules.workloads.operators": {
         "CLOUDNATIVE_PG": "systems.cloudnativepg.workload_operators:CLOUDNATIVE_PG",
-        "FIELDS": "systems.workload_constants:FIELDS",
+        "FIELDS": "_compat.system_constants:FIELDS",
         "FLAGGER_CANARY": "systems.flagger.workload_operators:FLAGGER_CANARY",
         "KAFKA": "systems.strimzi.workload_operators:KAFKA",
         "KAFKA_NODE_POOL": "systems.strimzi.workload_operators:KAFKA_NODE_POOL",
         "STRIMZI_POD_SET": "systems.strimzi.workload_operators:STRIMZI_POD_SET",
-        "TEMPORARY_LABELS": "systems.workload_constants:TEMPORARY_LABELS",
+        "TEMPORARY_LABELS": "_compat.system_constants:TEMPORARY_LABELS",
     },
     "rules.workloads.references": {"IDLE": "rules.workloads.autoscalers:IDLE"},
     "rules.workloads.scale_to_zero": {
@@ -762,11 +762,11 @@ NAMES = {
         "scaled_object_name": "systems.keda.autoscaler_generators:scaled_object_name",
     },
     "rules.workloads.service_frontends": {"Front": "ServiceFrontend"},
-    "rules.workloads.spread_terms": {"REVISION_LABELS": "systems.argo_rollouts.earlier_names:REVISION_LABELS"},
+    "rules.workloads.spread_terms": {"REVISION_LABELS": "_compat.system_constants:REVISION_LABELS"},
     "rules.workloads.workload": {
-        "CONTROLLER_LABELS": "systems.argo_rollouts.earlier_names:CONTROLLER_LABELS",
-        "INJECTED_IMAGE": "systems.istio.sidecar_injectors:INJECTED_IMAGE",
-        "MESH_PROXIES": "systems.istio.earlier_names:MESH_PROXIES",
+        "CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS",
+        "INJECTED_IMAGE": "systems.istio:INJECTED_IMAGE",
+        "MESH_PROXIES": "_compat.system_constants:MESH_PROXIES",
     },
 }
 """By current module: each earlier name, and the current ``NAME`` or ``MODULE:NAME``."""

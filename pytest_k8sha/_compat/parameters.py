@@ -86,7 +86,7 @@ PARAMETERS = {
     "systems.mcs_api.checks": "judge_exports(found=survey) judge_imports,look(seen=fleet_state)",
     "systems.postgres.database": "Postgres.prepare,Postgres.way_back(places=tables) "
     "Postgres.read,Postgres.seat,PostgresConnection(place=table)",
-    "systems.postgres.earlier_scratch": "Scratch(place=pod)",
+    "_compat.postgres_scratch": "Scratch(place=pod)",
     "systems.postgres.tables": "Table.lacks(wanted=expected)",
     "systems.velero.hooks": "judge_restore_hooks(said=status)",
     "systems.velero.policies": "Source.fit(seen=source)",

@@ -1,6 +1,7 @@
 """Supports the systems of earlier releases, which have no ``provides``.
 
-Such a system fills the point ``undo_handlers`` with the list ``UNDO_HANDLERS`` of its module ``undo_handlers.py``.
+Such a system fills the point ``undo_handlers`` with the list ``UNDO_HANDLERS`` of its module ``undo_handlers.py``. The
+built-in systems had such modules too, which programs can still import.
 """
 
 from __future__ import annotations
@@ -13,79 +14,79 @@ if TYPE_CHECKING:
     from types import ModuleType
 
 POINTS = {
-    "add_on_namespaces": "AddOnNamespace",
+    "add_on_namespaces": "AddOn.namespaces",
     "address_ranges": "RangeSource",
     "admission_engines": "AdmissionEngine",
-    "alert_sources": "AlertSource",
-    "autoscaler_generators": "AutoscalerGenerator",
-    "background_deletions": "BackgroundDeletion",
-    "certificate_issuers": "CertificateIssuer",
+    "alert_sources": "FailoverTool.alert_sources",
+    "autoscaler_generators": "WorkloadOperator.autoscaler_generator",
+    "background_deletions": "AddOn.background_deletions",
+    "certificate_issuers": "IngressSystem.certificate_issuers",
     "chaos_engines": "ManifestEngine",
     "chaos_linters": "ManifestLinter",
-    "chaos_manifests": "ManifestFormat",
+    "chaos_manifests": "ManifestEngine.manifest_format",
     "checks": "Check",
-    "claim_sources": "ClaimSource",
+    "claim_sources": "StorageSystem.claim_sources",
     "config_formats": "ConfigFormat",
-    "container_killers": "ContainerKiller",
-    "database_engines": "Engine",
-    "database_operators": "DatabaseOperator",
-    "datastore_backups": "DatastoreBackup",
-    "default_permissions": "DefaultPermissions",
+    "container_killers": "ManifestEngine.container_killer",
+    "database_engines": "DatabaseSystem.engines",
+    "database_operators": "DatabaseSystem.operators",
+    "datastore_backups": "StorageSystem.datastore_backups",
+    "default_permissions": "AddOn.default_permissions",
     "deployment_tools": "DeploymentTool",
-    "drift_rules": "DriftRule",
-    "dump_buckets": "DumpBucket",
-    "enforcement_settings": "EnforcementSetting",
-    "exempting_annotations": "ExemptingAnnotation",
-    "failover_mechanisms": "MechanismKind",
-    "failover_remedies": "FailoverRemedies",
+    "drift_rules": "AddOn.drift_rules",
+    "dump_buckets": "StorageSystem.dump_buckets",
+    "enforcement_settings": "AddOn.enforcement_settings",
+    "exempting_annotations": "AddOn.exempting_annotations",
+    "failover_mechanisms": "FailoverTool.mechanisms",
+    "failover_remedies": "DatabaseSystem.remedies",
     "federation_engines": "FederationEngine",
     "file_kinds": "FileKind",
-    "flow_relays": "FlowRelay",
-    "graceful_shutdowns": "GracefulShutdown",
-    "ignored_metadata": "IgnoredMetadata",
-    "ingress_controllers": "IngressController",
-    "internal_imports": "InternalImport",
-    "ledger_stores": "LedgerStore",
+    "flow_relays": "NetworkAddon.flow_relay",
+    "graceful_shutdowns": "AddOn.graceful_shutdowns",
+    "ignored_metadata": "AddOn.ignored_metadata",
+    "ingress_controllers": "IngressSystem.controllers",
+    "internal_imports": "AddOn.internal_imports",
+    "ledger_stores": "StorageSystem.ledger_stores",
     "lint_rules": "LintRules",
-    "managed_namespaces": "ManagedNamespace",
-    "managed_services": "ManagedService",
+    "managed_namespaces": "AddOn.managed_namespaces",
+    "managed_services": "AddOn.managed_services",
     "manifest_autoscalers": "ManifestAutoscaler",
     "metric_sources": "MetricSource",
     "namespace_managers": "NamespaceManager",
     "network_addons": "NetworkAddon",
-    "network_components": "NetworkComponent",
+    "network_components": "NetworkAddon.components",
     "node_autoscalers": "NodeAutoscaler",
-    "node_bound_pods": "NodeBoundPods",
-    "package_formats": "PackageFormat",
-    "partition_backends": "PartitionBackend",
+    "node_bound_pods": "AddOn.node_bound_pods",
+    "package_formats": "DeploymentTool.package_format",
+    "partition_backends": "ManifestEngine.partition_backend",
     "passive_resources": "PassiveResources",
-    "postgres_families": "PostgresFamily",
+    "postgres_families": "DatabaseSystem.families",
     "providers": "Provider",
-    "public_bindings": "PublicBindings",
-    "readiness_rules": "ReadinessRule",
-    "record_stores": "RecordStore",
+    "public_bindings": "AddOn.public_bindings",
+    "readiness_rules": "AddOn.readiness_rules",
+    "record_stores": "StorageSystem.record_stores",
     "release_kinds": "ReleaseKind",
     "resource_fields": "ResourceFields",
-    "restore_plan_sections": "RestorePlanSection",
-    "restore_plan_validators": "RestorePlanValidator",
-    "route_apis": "RouteAPI",
-    "route_host_checks": "RouteHostCheck",
+    "restore_plan_sections": "StorageSystem.plan_sections",
+    "restore_plan_validators": "StorageSystem.plan_validators",
+    "route_apis": "IngressSystem.route_apis",
+    "route_host_checks": "IngressSystem.host_checks",
     "route_linters": "RouteLinter",
     "service_meshes": "ServiceMesh",
-    "sidecar_injectors": "SidecarInjector",
-    "singleton_programs": "SingletonProgram",
-    "subcommands": "Subcommand",
-    "switchover_kinds": "SwitchoverKind",
-    "template_hash_labels": "TemplateHashLabel",
+    "sidecar_injectors": "AddOn.sidecar_injectors",
+    "singleton_programs": "AddOn.singleton_programs",
+    "subcommands": "FailoverTool.subcommands",
+    "switchover_kinds": "DatabaseSystem.switchover_kinds",
+    "template_hash_labels": "AddOn.template_hash_labels",
     "tenancy_models": "TenancyModel",
     "text_formats": "TextFormat",
-    "tls_host_finders": "TlsHostFinder",
+    "tls_host_finders": "IngressSystem.tls_hosts",
     "undo_handlers": "UndoHandler",
-    "virtual_addresses": "VirtualAddressSystem",
-    "workflow_engines": "WorkflowEngine",
-    "workload_kinds": "WorkloadKind",
+    "virtual_addresses": "AddOn.virtual_addresses",
+    "workflow_engines": "FailoverTool.workflow_engines",
+    "workload_kinds": "WorkloadOperator.workload_kinds",
     "workload_operators": "WorkloadOperator",
-    "workload_scalers": "WorkloadScaler",
+    "workload_scalers": "WorkloadOperator.scaler",
 }
 """The earlier name of each extension point, and the current point or ``POINT.attribute`` that has its items."""
 
@@ -136,3 +137,34 @@ def _is_undeclared(system: Any, name: str, declared: list[Any]) -> bool:
         return True
     listed = getattr(import_module(f"{system.package}.{name}"), name.upper(), ())
     return any(item not in declared for item in listed)
+
+
+def is_removed_module(name: str) -> bool:
+    """Returns whether ``systems.SYSTEM.POINT``, for which there is no source, is a point that the system fills."""
+    return _point_of(name) in POINTS and bool(_items(name))
+
+
+def add_earlier_names(module: ModuleType, name: str) -> None:
+    """Gives the module ``systems.SYSTEM.POINT`` its list ``POINT``, and the constants that moved to its package."""
+    if _point_of(name) not in POINTS:
+        return
+
+    def resolve(attribute: str) -> object:
+        package = import_module(module.__name__.rpartition(".")[0])
+        if attribute == _point_of(name).upper():
+            return _items(name)
+        if attribute.isupper() and hasattr(package, attribute):
+            return getattr(package, attribute)
+        raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
+
+    vars(module).setdefault("__getattr__", resolve)
+
+
+def _point_of(name: str) -> str:
+    parts = name.split(".")
+    return parts[-1] if parts[:-2] == ["systems"] else ""
+
+
+def _items(name: str) -> list[Any]:
+    system = import_module(f"pytest_k8sha.{name.rpartition('.')[0]}").SYSTEM
+    return list(import_module("pytest_k8sha.core.registry").ExtensionPoint(_point_of(name)).provided_by(system))

@@ -17,7 +17,7 @@ class Subcommand:
     command: click.Command
 
 
-SUBCOMMANDS: ExtensionPoint[Subcommand] = ExtensionPoint("Subcommand", Subcommand)
+SUBCOMMANDS: ExtensionPoint[Subcommand] = ExtensionPoint("FailoverTool.subcommands", Subcommand)
 
 
 class ExtensibleGroup(click.Group):

@@ -20,79 +20,36 @@ BUILT_IN = "pytest_k8sha.systems."
 T = TypeVar("T")
 
 TypeName = Literal[
-    "AddOnNamespace",
+    "AddOn",
     "AdmissionEngine",
-    "AlertSource",
-    "AutoscalerGenerator",
-    "BackgroundDeletion",
-    "CertificateIssuer",
     "Check",
-    "ClaimSource",
     "ConfigFormat",
-    "ContainerKiller",
-    "DatabaseOperator",
-    "DatastoreBackup",
-    "DefaultPermissions",
+    "DatabaseSystem",
     "DeploymentTool",
-    "DriftRule",
-    "DumpBucket",
-    "EnforcementSetting",
-    "Engine",
-    "ExemptingAnnotation",
-    "FailoverRemedies",
+    "FailoverTool",
     "FederationEngine",
     "FileKind",
-    "FlowRelay",
-    "GracefulShutdown",
-    "IgnoredMetadata",
-    "IngressController",
-    "InternalImport",
-    "LedgerStore",
+    "IngressSystem",
     "LintRules",
-    "ManagedNamespace",
-    "ManagedService",
     "ManifestAutoscaler",
     "ManifestEngine",
-    "ManifestFormat",
     "ManifestLinter",
-    "MechanismKind",
     "MetricSource",
     "NamespaceManager",
     "NetworkAddon",
-    "NetworkComponent",
     "NodeAutoscaler",
-    "NodeBoundPods",
-    "PackageFormat",
-    "PartitionBackend",
     "PassiveResources",
-    "PostgresFamily",
     "Provider",
-    "PublicBindings",
     "RangeSource",
-    "ReadinessRule",
-    "RecordStore",
     "ReleaseKind",
     "ResourceFields",
-    "RestorePlanSection",
-    "RestorePlanValidator",
-    "RouteAPI",
-    "RouteHostCheck",
     "RouteLinter",
     "ServiceMesh",
-    "SidecarInjector",
-    "SingletonProgram",
-    "Subcommand",
-    "SwitchoverKind",
-    "TemplateHashLabel",
+    "StorageSystem",
     "TenancyModel",
     "TextFormat",
-    "TlsHostFinder",
     "UndoHandler",
-    "VirtualAddressSystem",
-    "WorkflowEngine",
-    "WorkloadKind",
     "WorkloadOperator",
-    "WorkloadScaler",
 ]
 """The types that a system can provide. Each has one `ExtensionPoint`, next to the code that uses it."""
 
@@ -118,6 +75,11 @@ class Lazy:
 
     type_name: TypeName | type
     target: str
+
+    @classmethod
+    def part(cls, target: str) -> Lazy:
+        """Declares the value of a field, such as one of `AddOn`. The field determines the type."""
+        return cls(object, target)
 
     def load(self, system: System) -> list[Any]:
         """Imports the items. Raises `EnvironmentFailure` if that fails."""
@@ -199,7 +161,9 @@ def systems() -> tuple[System, ...]:
 class ExtensionPoint(Generic[T]):
     """The items of one type that the installed systems provide. Lazy items are imported when the point is first read.
 
-    ``name`` is one of `TypeName`. Each item must be an ``item_type``: a class, a protocol, or ``type[...]`` of either.
+    ``name`` is one of `TypeName`. With ``TYPE.field``, it is a view of that field of the point's items, whose value is
+    None, one item, or a list or tuple of items. Each item must be an ``item_type``: a class, a protocol, or
+    ``type[...]`` of either.
     """
 
     name: str
@@ -213,8 +177,8 @@ class ExtensionPoint(Generic[T]):
         return _load(self)
 
     def part(self, attribute: str) -> ExtensionPoint[Any]:
-        """A view of an optional attribute of the items. Its value is None, one item, or a list or tuple of items."""
-        return ExtensionPoint(f"{self.name}.{attribute}", self.item_type)
+        """A view of a field of the items."""
+        return ExtensionPoint(f"{self.name}.{attribute}")
 
     def merged_with(self, extra: Iterable[T]) -> list[T]:
         """The items, then ``extra``. A user's item replaces that of a built-in system with the same ``name``, so that
@@ -232,15 +196,16 @@ class ExtensionPoint(Generic[T]):
         """The items of one system. Raises `EnvironmentFailure` if one cannot be loaded, or has another type."""
         name, _, attribute = self.name.partition(".")
         items = _resolve(system, [entry for entry in system.provides if _type_name(entry) == name])
-        for item in items:
-            if not _conforms(item, self.item_type):
-                raise EnvironmentFailure(
-                    f"the system {system.name} provides an item that does not have the declared type {name}",
-                    value=getattr(item, "__name__", type(item).__name__),
-                    remedy=f"correct `provides` in {system.package}, or upgrade or uninstall that package",
-                )
-        if attribute:
-            return [part for item in items for part in _resolve(system, _as_list(getattr(item, attribute, None)))]
+        invalid = [item for item in items if attribute and not hasattr(item, attribute)]
+        if attribute and not invalid:
+            items = [part for item in items for part in _resolve(system, _as_list(getattr(item, attribute)))]
+        invalid += [item for item in items if not _conforms(item, self.item_type)]
+        if invalid:
+            raise EnvironmentFailure(
+                f"the system {system.name} provides an item of the wrong type as {self.name}",
+                value=getattr(invalid[0], "__name__", type(invalid[0]).__name__),
+                remedy=f"correct `provides` in {system.package}, or upgrade or uninstall that package",
+            )
         return items
 
 

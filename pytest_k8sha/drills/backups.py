@@ -45,7 +45,7 @@ class DatastoreBackup(Protocol):
         """Replaces the data of all members, including those that a fault has stopped."""
 
 
-DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint("DatastoreBackup", DatastoreBackup)
+DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint("StorageSystem.datastore_backups", DatastoreBackup)
 
 
 def _datastore(name: str) -> DatastoreBackup:

@@ -37,7 +37,7 @@ class WorkflowEngine:
     status: Callable[[Object], WorkflowStatus]
 
 
-WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint("WorkflowEngine", WorkflowEngine)
+WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint("FailoverTool.workflow_engines", WorkflowEngine)
 
 
 def engine_for(obj: Object) -> WorkflowEngine | None:

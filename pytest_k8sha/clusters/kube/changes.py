@@ -11,8 +11,21 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
+    from pathlib import Path
 
     ObjectsOfKind = Callable[[str, str], Iterable[Mapping[str, Any]]]
+
+
+@dataclass(frozen=True)
+class PackageFormat:
+    """A format of packaged manifests, such as Helm charts. ``matches`` returns whether a file or folder has it.
+
+    ``render(path, namespace, values, client=, applied_with=)`` returns the objects that an installation creates.
+    ``client`` is None without a cluster. ``applied_with``, which is optional, holds the objects of the other sources.
+    """
+
+    matches: Callable[[Path], bool]
+    render: Callable[..., list[dict[str, Any]]]
 
 
 @dataclass(frozen=True)
@@ -33,6 +46,8 @@ class DeploymentTool:
     """Whether every change to a manifest deletes the object and creates it again."""
     recreates_if_invalid: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], bool] = lambda *_: False
     """Whether it does so if the API server rejects the update as invalid. It gets the manifest and the live object."""
+    package_format: PackageFormat | None = None
+    """Lets `Cluster.apply` and the linter render its packages."""
 
 
 DEPLOYMENT_TOOLS: ExtensionPoint[DeploymentTool] = ExtensionPoint("DeploymentTool", DeploymentTool)

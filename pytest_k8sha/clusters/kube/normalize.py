@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import copy
 import json
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_terminated, labels_of
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
+from pytest_k8sha.core.add_ons import IgnoredMetadata
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -100,20 +100,7 @@ _RESOLUTION = 1
 """Object timestamps have a resolution of one second."""
 
 
-@dataclass(frozen=True)
-class IgnoredMetadata:
-    """Labels and annotations that a backup tool adds, and that are not compared. A key that ends in ``/`` is a prefix.
-
-    ``api_group`` and ``kind`` restrict the objects; None means any.
-    """
-
-    labels: tuple[str, ...] = ()
-    annotations: tuple[str, ...] = ()
-    api_group: str | None = None
-    kind: str | None = None
-
-
-IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint("IgnoredMetadata", IgnoredMetadata)
+IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint("AddOn.ignored_metadata", IgnoredMetadata)
 
 
 def group_of(api_version: str) -> str:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.add_ons import ReadinessRule
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 GATEWAY_API = "gateway.networking.k8s.io"
@@ -21,21 +19,7 @@ CONDITIONS = {
 """The condition that means ready, by API group and kind."""
 
 
-@dataclass(frozen=True)
-class ReadinessRule:
-    """When the custom resources of some kinds are ready.
-
-    ``evaluate`` takes the ``status`` and returns whether the object is ready and a description of its state, or None to
-    fall back to the generic conditions. Omit it for kinds whose readiness no controller reports: like a ConfigMap, they
-    are ready as soon as they exist.
-    """
-
-    api_group: str
-    kinds: Collection[str]
-    evaluate: Callable[[Object], tuple[bool, str] | None] | None = None
-
-
-READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint("ReadinessRule", ReadinessRule)
+READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint("AddOn.readiness_rules", ReadinessRule)
 
 _BUILT_IN = [ReadinessRule(GATEWAY_API, ["ReferenceGrant"])]
 

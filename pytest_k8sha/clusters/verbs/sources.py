@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.changes import PackageFormat
 from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError
@@ -25,19 +25,7 @@ KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART = "Chart.yaml"
 
 
-@dataclass(frozen=True)
-class PackageFormat:
-    """A format of packaged manifests, such as Helm charts. ``matches`` returns whether a file or folder has it.
-
-    ``render(path, namespace, values, client=, applied_with=)`` returns the objects that an installation creates.
-    ``client`` is None without a cluster. ``applied_with``, which is optional, holds the objects of the other sources.
-    """
-
-    matches: Callable[[Path], bool]
-    render: Callable[..., list[Manifest]]
-
-
-PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint("PackageFormat", PackageFormat)
+PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint("DeploymentTool.package_format", PackageFormat)
 
 
 def package_format(path: Path) -> PackageFormat | None:

@@ -249,7 +249,9 @@ class RestorePlanSection:
     description: str
 
 
-RESTORE_PLAN_SECTIONS: ExtensionPoint[RestorePlanSection] = ExtensionPoint("RestorePlanSection", RestorePlanSection)
+RESTORE_PLAN_SECTIONS: ExtensionPoint[RestorePlanSection] = ExtensionPoint(
+    "StorageSystem.plan_sections", RestorePlanSection
+)
 
 if TYPE_CHECKING:
 
@@ -271,7 +273,7 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
     return cast("type[Plan]", model)
 
 
-RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint("RestorePlanValidator")
+RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint("StorageSystem.plan_validators")
 """Functions that validate the files that a plan refers to. They raise `FileProblems`."""
 
 

@@ -167,4 +167,4 @@ class Engine:
     status is None if it could not be asked."""
 
 
-DATABASE_ENGINES: ExtensionPoint[Engine] = ExtensionPoint("Engine", Engine)
+DATABASE_ENGINES: ExtensionPoint[Engine] = ExtensionPoint("DatabaseSystem.engines", Engine)

@@ -68,7 +68,7 @@ class FailoverRemedies:
     data_loss: str = "replicate each write before it is acknowledged"
 
 
-FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint("FailoverRemedies", FailoverRemedies)
+FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint("DatabaseSystem.remedies", FailoverRemedies)
 
 
 @dataclass(eq=False)

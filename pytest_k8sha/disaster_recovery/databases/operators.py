@@ -39,7 +39,7 @@ class DatabaseOperator(Protocol):
         """Returns the databases in the namespaces, or in all but the system namespaces if none is given."""
 
 
-DATABASE_OPERATORS: ExtensionPoint[DatabaseOperator] = ExtensionPoint("DatabaseOperator", DatabaseOperator)
+DATABASE_OPERATORS: ExtensionPoint[DatabaseOperator] = ExtensionPoint("DatabaseSystem.operators", DatabaseOperator)
 
 
 def registered(extra: Iterable[object] = ()) -> list[DatabaseOperator]:

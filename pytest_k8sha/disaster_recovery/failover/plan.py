@@ -313,7 +313,7 @@ class MechanismKind:
     """Runs an example service on the clusters, with its files in a folder, and yields the path of its plan."""
 
 
-FAILOVER_MECHANISMS: ExtensionPoint[MechanismKind] = ExtensionPoint("MechanismKind", MechanismKind)
+FAILOVER_MECHANISMS: ExtensionPoint[MechanismKind] = ExtensionPoint("FailoverTool.mechanisms", MechanismKind)
 
 _BUILT_IN_KINDS = ("orders", "object", "dns")
 

@@ -2,32 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import KW_ONLY, dataclass
 from ipaddress import ip_address
 from typing import Annotated
 
 from pydantic import Field, field_validator
 
+from pytest_k8sha.core.add_ons import VirtualAddressSystem
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.registry import ExtensionPoint
 
-
-@dataclass(frozen=True)
-class VirtualAddressSystem:
-    """A program that moves an address between hosts. ``stop``, ``start`` and ``running`` are the default shell commands
-    for the proxy behind the address. The other fields are remedies."""
-
-    name: str
-    _: KW_ONLY
-    stop: str
-    start: str
-    running: str
-    if_not_moved: str
-    if_shared: str
-
-
-VIRTUAL_ADDRESSES: ExtensionPoint[VirtualAddressSystem] = ExtensionPoint("VirtualAddressSystem", VirtualAddressSystem)
+VIRTUAL_ADDRESSES: ExtensionPoint[VirtualAddressSystem] = ExtensionPoint(
+    "AddOn.virtual_addresses", VirtualAddressSystem
+)
 
 
 def systems_by_name() -> dict[str, VirtualAddressSystem]:

@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.identity import duplicates as twins
 from pytest_k8sha.clusters.kube import connection
 from pytest_k8sha.clusters.kube.normalize import built_in, differences, normal, skipped
+from pytest_k8sha.core.add_ons import DriftRule
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, RequestError, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
@@ -70,19 +71,7 @@ OTHERS = "*"
 DECLARED = "what is declared for it"
 
 
-@dataclass(frozen=True)
-class DriftRule:
-    """What a system adds to the comparison of clusters, and what it exempts."""
-
-    labels: tuple[str, ...] = ()
-    annotations: tuple[str, ...] = ()
-    """The keys under which it records per-cluster state. They are ignored in an object's own metadata, and compared in
-    a pod template or a selector."""
-    kinds: tuple[tuple[str, str], ...] = ()
-    """Its application kinds, as (API group, kind): see `optional_kinds`."""
-
-
-DRIFT_RULES: ExtensionPoint[DriftRule] = ExtensionPoint("DriftRule", DriftRule)
+DRIFT_RULES: ExtensionPoint[DriftRule] = ExtensionPoint("AddOn.drift_rules", DriftRule)
 
 
 def optional_kinds() -> tuple[tuple[str, str], ...]:

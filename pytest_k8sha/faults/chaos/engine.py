@@ -15,7 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.base import Address
+    from pytest_k8sha.faults.chaos.spec import ExperimentSpec, ManifestFormat
 
 
 @dataclass(frozen=True, order=True)
@@ -134,12 +136,46 @@ class ChaosEngine(Protocol):
         """Undoes the fault, or raises if it cannot. May return a description of the steps."""
 
 
+class Partitioner(Protocol):
+    """Drops the packets of pods. Every method may raise `K8shaError`."""
+
+    def partition(self, pod: Object, addresses: Sequence[Address]) -> None:
+        """Journals the fault, then drops the packets between the pod and the addresses, in both directions."""
+
+    def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
+        """Returns the addresses that answer a TCP connection from the pod. A refusal is an answer."""
+
+    def rejoin(self, pod: Object) -> None:
+        """Undoes `partition`. Idempotent."""
+
+
+@dataclass(frozen=True)
+class PartitionBackend:
+    """Partitions pods where the provider cannot. ``create`` returns None if the cluster lacks the system ``name``."""
+
+    name: str
+    create: Callable[[Cluster], Partitioner | None]
+
+
+@dataclass(frozen=True)
+class ContainerKiller:
+    """Kills containers where the provider cannot. ``kill`` gets the pod and the name of its container."""
+
+    name: str
+    is_installed: Callable[[Cluster], bool]
+    kill: Callable[[Cluster, Object, str], None]
+
+
 @dataclass(frozen=True)
 class ManifestEngine:
     """Registers the engine that runs the manifests of one API group. ``create`` is called once per experiment."""
 
     group: str
     create: Callable[[Cluster], ChaosEngine]
+    manifest_format: ManifestFormat | None = None
+    """Lets experiment files contain its manifests directly."""
+    partition_backend: PartitionBackend | None = None
+    container_killer: ContainerKiller | None = None
 
 
 CHAOS_ENGINES: ExtensionPoint[ManifestEngine] = ExtensionPoint("ManifestEngine", ManifestEngine)

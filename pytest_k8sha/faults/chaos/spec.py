@@ -333,7 +333,7 @@ class ManifestFormat:
     """Returns the duration of a manifest's faults in nanoseconds. By default ``spec.duration`` is read."""
 
 
-CHAOS_MANIFESTS: ExtensionPoint[ManifestFormat] = ExtensionPoint("ManifestFormat", ManifestFormat)
+CHAOS_MANIFESTS: ExtensionPoint[ManifestFormat] = ExtensionPoint("ManifestEngine.manifest_format", ManifestFormat)
 
 
 def _fault_duration(manifest: dict[str, Any]) -> int | None:

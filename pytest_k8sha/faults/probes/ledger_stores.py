@@ -28,7 +28,7 @@ class LedgerStore:
     open: Callable[[Cluster, str, float], AbstractContextManager[Writer]]
 
 
-LEDGER_STORES: ExtensionPoint[LedgerStore] = ExtensionPoint("LedgerStore", LedgerStore)
+LEDGER_STORES: ExtensionPoint[LedgerStore] = ExtensionPoint("StorageSystem.ledger_stores", LedgerStore)
 
 
 def store_by_name(name: str) -> LedgerStore:

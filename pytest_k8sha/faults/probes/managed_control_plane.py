@@ -4,9 +4,10 @@ servers."""
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.add_ons import ManagedService
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
@@ -20,19 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
 
-@dataclass(frozen=True)
-class ManagedService:
-    """A managed Kubernetes service. ``label`` is a label that it sets on its nodes. ``version`` is a substring of its
-    API server's version, or empty if the version does not identify the service."""
-
-    name: str
-    label: str
-    version: str = ""
-    api_servers: int = 0
-    """The minimum number of API servers that the service guarantees; 0 if it states none."""
-
-
-MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint("ManagedService", ManagedService)
+MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint("AddOn.managed_services", ManagedService)
 
 
 def find(cluster: Cluster) -> ManagedService | None:

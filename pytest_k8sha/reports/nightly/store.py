@@ -38,7 +38,7 @@ class SupportsListing(Protocol):
         """Returns the keys of the objects at any depth below ``folder/``."""
 
 
-RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint("RecordStore", tuple)
+RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint("StorageSystem.record_stores", tuple)
 """Pairs of a URL scheme, such as ``s3``, and the function that opens a URL with that scheme."""
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
+from pytest_k8sha.core.add_ons import PublicBindings
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -30,23 +31,12 @@ class DefaultPermissions:
     """The first segment of the non-resource URLs that the distribution adds to API discovery."""
 
 
-DEFAULT_PERMISSIONS: ExtensionPoint[DefaultPermissions] = ExtensionPoint("DefaultPermissions", DefaultPermissions)
+DEFAULT_PERMISSIONS: ExtensionPoint[DefaultPermissions] = ExtensionPoint(
+    "AddOn.default_permissions", DefaultPermissions
+)
 
 
-@dataclass(frozen=True)
-class PublicBindings:
-    """The bindings to all users that a distribution adds to those of Kubernetes. A subject is written as
-    ``Group NAME`` or ``User NAME``."""
-
-    roles: Mapping[str, tuple[str, ...]]
-    """The subjects that each role is bound to by default."""
-    subjects: Mapping[str, str]
-    """The subjects that include all users, each with a description of its members."""
-    self_reviews: frozenset[tuple[str, str]]
-    """The API group and resource of each review that all users may create for themselves."""
-
-
-PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint("PublicBindings", PublicBindings)
+PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint("AddOn.public_bindings", PublicBindings)
 
 
 class WithDistributions(Mapping[str, T]):

@@ -28,7 +28,7 @@ OWNER_WORDS = ("tenant", "customer", "client", "team", "squad", "owner", "depart
 COMMON_ADD_ON_NAMESPACES = ("default", "monitoring", "logging", "external-secrets", "external-dns", "vault", "tekton-*")
 """Common namespaces of shared add-ons that no system declares."""
 
-ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOnNamespace", str)
+ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.namespaces", str)
 """The usual namespaces of a system, in which ``*`` matches any text. `k8sha tenants find` assigns them to the platform,
 unless a label names a tenant. Unlike `System.namespaces`, they are not excluded from faults and workload checks."""
 PROGRAM = re.compile(r".+-(operator|system|controller)")

@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.add_ons import ExemptingAnnotation as ExemptingAnnotation
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -42,17 +43,9 @@ class AdmissionEngine(Protocol):
 ADMISSION_ENGINES: ExtensionPoint[AdmissionEngine] = ExtensionPoint("AdmissionEngine", AdmissionEngine)
 
 
-@dataclass(frozen=True)
-class ExemptingAnnotation:
-    """An annotation with which an object can ask the validating webhook of this name to skip it."""
-
-    webhook: str
-    key: str
-    value: str
-    remedy: str
-
-
-EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint("ExemptingAnnotation", ExemptingAnnotation)
+EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint(
+    "AddOn.exempting_annotations", ExemptingAnnotation
+)
 
 
 def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:

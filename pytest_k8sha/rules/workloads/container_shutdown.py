@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 import re
-from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -25,7 +25,7 @@ from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.objects import value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Iterator, Mapping
 
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
@@ -40,22 +40,7 @@ SLEEP_SINCE = 30
 the image may not have."""
 
 
-@dataclass(frozen=True)
-class GracefulShutdown:
-    """How a program keeps serving while its pod terminates. Regular expressions must have no capturing groups."""
-
-    program: str
-    drain_command: str = ""
-    """The prefix of a preStop command that shuts the program down gracefully."""
-    sleep_command: str = ""
-    """A regular expression for a preStop command that works like ``sleep``, up to its duration."""
-    delay_flag: str = ""
-    """A regular expression for a flag, without ``--``, that sets how long it keeps serving after SIGTERM."""
-    default_delay: Callable[[str], float] | None = None
-    """Returns the seconds for which an image keeps serving without that flag; 0 for the image of another program."""
-
-
-GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("GracefulShutdown", GracefulShutdown)
+GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("AddOn.graceful_shutdowns", GracefulShutdown)
 
 
 @cache

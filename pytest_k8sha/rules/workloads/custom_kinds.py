@@ -42,7 +42,7 @@ class WorkloadKind:
     """Returns the names of the Services that select ``revision_label``, and may have no pods between releases."""
 
 
-WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint("WorkloadKind", WorkloadKind)
+WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint("WorkloadOperator.workload_kinds", WorkloadKind)
 
 
 @cache

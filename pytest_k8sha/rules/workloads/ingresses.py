@@ -70,7 +70,7 @@ class IngressController:
     """Evaluates the retry settings of an Ingress. Returns None for an Ingress of another controller."""
 
 
-INGRESS_CONTROLLERS: ExtensionPoint[IngressController] = ExtensionPoint("IngressController", IngressController)
+INGRESS_CONTROLLERS: ExtensionPoint[IngressController] = ExtensionPoint("IngressSystem.controllers", IngressController)
 
 
 def class_of(ingress: Object, kinds: Mapping[str, Object]) -> Object | None:

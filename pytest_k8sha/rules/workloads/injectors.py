@@ -2,30 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.add_ons import SidecarInjector
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-@dataclass(frozen=True)
-class SidecarInjector:
-    """The webhook of a service mesh. ``container`` is the name of the proxy container that it adds."""
-
-    container: str
-    placeholder_image: str = ""
-    """The image that marks a container of a template as one that the webhook completes."""
-    shutdown: str = "its webhook decides how it shuts down"
-    """How such a container drains without a preStop hook, as a sentence for the report."""
-    opt_out: tuple[str, str] | None = None
-    """The key and value of the label or annotation that keeps the proxy out of a pod."""
-
-
-SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("SidecarInjector", SidecarInjector)
+SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("AddOn.sidecar_injectors", SidecarInjector)
 
 
 @cache

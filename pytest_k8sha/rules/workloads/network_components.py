@@ -46,8 +46,8 @@ class FlowRelay(NetworkComponent):
     that cannot be read."""
 
 
-NETWORK_COMPONENTS: ExtensionPoint[NetworkComponent] = ExtensionPoint("NetworkComponent", NetworkComponent)
-FLOW_RELAYS: ExtensionPoint[FlowRelay] = ExtensionPoint("FlowRelay", FlowRelay)
+NETWORK_COMPONENTS: ExtensionPoint[NetworkComponent] = ExtensionPoint("NetworkAddon.components", NetworkComponent)
+FLOW_RELAYS: ExtensionPoint[FlowRelay] = ExtensionPoint("NetworkAddon.flow_relay", FlowRelay)
 
 
 @dataclass(frozen=True)

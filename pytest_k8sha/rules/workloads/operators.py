@@ -3,21 +3,62 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.objects import group_of, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
+    from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
     from pytest_k8sha.rules.workloads.indexes import Indexes
+    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
+
+
+class AutoscalerProblem(NamedTuple):
+    """One reason why an autoscaler fails its check. ``field`` is the path of the cause in its manifest."""
+
+    code: str
+    observation: str
+    remedy: str
+    field: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class AutoscalerGenerator:
+    """A system that generates HorizontalPodAutoscalers from a custom resource, and itself scales between 0 and 1."""
+
+    name: str
+    api_group: str
+    kind: str
+    plural: str
+    source_name: Callable[[Object], str]
+    """Returns the name of the custom resource that an autoscaler is generated from; empty for any other autoscaler."""
+    fields: Mapping[str, str]
+    """The path in the custom resource for each field of an autoscaler. The one for ``spec.minReplicas`` is required,
+    and its value defaults to 0."""
+    problems: Callable[[Object], Iterable[AutoscalerProblem]]
+    """Returns the problems of a custom resource that the status of its autoscaler does not show."""
+    shared_target_remedy: str
+    """The remedy if another autoscaler has the same target."""
+
+
+@dataclass(frozen=True)
+class WorkloadScaler:
+    """A system that scales workloads without a HorizontalPodAutoscaler."""
+
+    name: str
+    minimum: Callable[[Workload], int | None]
+    """Returns the lower scale bound of a workload; None for a workload that this system does not scale."""
+    minimum_remedy: str
+    """How to raise that bound, with the placeholder ``{replicas}``."""
 
 
 @dataclass(frozen=True)
 class WorkloadOperator:
-    """An operator that runs pods. Its mappings are keyed by the API group and kind of a custom resource."""
+    """An operator that runs or scales pods. Its mappings are keyed by the API group and kind of a custom resource."""
 
     fields: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
     """The path in the custom resource for ``replicas``, and for fields of the pod or of its main container."""
@@ -35,6 +76,10 @@ class WorkloadOperator:
     """Returns why the operator keeps a workload at 0 replicas; empty if it does not."""
     node_agents: tuple[tuple[str, str], ...] = ()
     """The resources whose pods serve one node, and never move to another."""
+    workload_kinds: tuple[WorkloadKind, ...] = ()
+    """Its custom resources with a pod template, to which the workload checks apply."""
+    autoscaler_generator: AutoscalerGenerator | None = None
+    scaler: WorkloadScaler | None = None
 
 
 WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint("WorkloadOperator", WorkloadOperator)

@@ -26,7 +26,7 @@ class RouteAPI:
     """Returns a skipped result with the given reason for each route."""
 
 
-ROUTE_APIS: ExtensionPoint[RouteAPI] = ExtensionPoint("RouteAPI", RouteAPI)
+ROUTE_APIS: ExtensionPoint[RouteAPI] = ExtensionPoint("IngressSystem.route_apis", RouteAPI)
 
 
 def references(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:

@@ -3,61 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads import operators
 from pytest_k8sha.rules.workloads.objects import annotations_of, value_at
+from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, WorkloadScaler
+from pytest_k8sha.rules.workloads.operators import AutoscalerProblem as AutoscalerProblem
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from pytest_k8sha.rules.workloads.indexes import Indexes
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
 
-class AutoscalerProblem(NamedTuple):
-    """One reason why an autoscaler fails its check. ``field`` is the path of the cause in its manifest."""
-
-    code: str
-    observation: str
-    remedy: str
-    field: str
-
-
-@dataclass(frozen=True, kw_only=True)
-class AutoscalerGenerator:
-    """A system that generates HorizontalPodAutoscalers from a custom resource, and itself scales between 0 and 1."""
-
-    name: str
-    api_group: str
-    kind: str
-    plural: str
-    source_name: Callable[[Object], str]
-    """Returns the name of the custom resource that an autoscaler is generated from; empty for any other autoscaler."""
-    fields: Mapping[str, str]
-    """The path in the custom resource for each field of an autoscaler. The one for ``spec.minReplicas`` is required,
-    and its value defaults to 0."""
-    problems: Callable[[Object], Iterable[AutoscalerProblem]]
-    """Returns the problems of a custom resource that the status of its autoscaler does not show."""
-    shared_target_remedy: str
-    """The remedy if another autoscaler has the same target."""
-
-
-@dataclass(frozen=True)
-class WorkloadScaler:
-    """A system that scales workloads without a HorizontalPodAutoscaler."""
-
-    name: str
-    minimum: Callable[[Workload], int | None]
-    """Returns the lower scale bound of a workload; None for a workload that this system does not scale."""
-    minimum_remedy: str
-    """How to raise that bound, with the placeholder ``{replicas}``."""
-
-
-AUTOSCALER_GENERATORS: ExtensionPoint[AutoscalerGenerator] = ExtensionPoint("AutoscalerGenerator", AutoscalerGenerator)
-WORKLOAD_SCALERS: ExtensionPoint[WorkloadScaler] = ExtensionPoint("WorkloadScaler", WorkloadScaler)
+AUTOSCALER_GENERATORS: ExtensionPoint[AutoscalerGenerator] = ExtensionPoint(
+    "WorkloadOperator.autoscaler_generator", AutoscalerGenerator
+)
+WORKLOAD_SCALERS: ExtensionPoint[WorkloadScaler] = ExtensionPoint("WorkloadOperator.scaler", WorkloadScaler)
 
 
 @dataclass(frozen=True)

@@ -67,7 +67,9 @@ class CertificateIssuer(Protocol):
         """Returns None if the resource is Ready."""
 
 
-CERTIFICATE_ISSUERS: ExtensionPoint[CertificateIssuer] = ExtensionPoint("CertificateIssuer", CertificateIssuer)
+CERTIFICATE_ISSUERS: ExtensionPoint[CertificateIssuer] = ExtensionPoint(
+    "IngressSystem.certificate_issuers", CertificateIssuer
+)
 
 
 @dataclass(frozen=True)
@@ -129,7 +131,7 @@ class CertificateSources:
 
 
 TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] = ExtensionPoint(
-    "TlsHostFinder"
+    "IngressSystem.tls_hosts"
 )
 """Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
 

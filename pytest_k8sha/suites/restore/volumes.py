@@ -37,7 +37,7 @@ class ClaimSource:
     backup_time: Callable[[Cluster, str, str], float | None]
 
 
-CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint("ClaimSource", ClaimSource)
+CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint("StorageSystem.claim_sources", ClaimSource)
 
 
 @check(

@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
 API = "networking.k8s.io"
 
-ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint("RouteHostCheck")
+ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint(
+    "IngressSystem.host_checks"
+)
 """Each checks that the routes of the first tenant cannot serve a host of the second."""
 
 

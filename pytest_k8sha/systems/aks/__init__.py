@@ -1,12 +1,11 @@
 """Support for Azure Kubernetes Service."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import AddOn, ManagedService, System
+
+AKS = ManagedService("AKS", "kubernetes.azure.com/agentpool")
 
 SYSTEM = System(
     "Azure Kubernetes Service",
     __name__,
-    provides=[
-        Lazy("ManagedNamespace", ".managed_namespaces:MANAGED_NAMESPACES"),
-        Lazy("ManagedService", ".managed_services:MANAGED_SERVICES"),
-    ],
+    provides=[AddOn(managed_namespaces=["aks-istio-*", "app-routing-system"], managed_services=[AKS])],
 )

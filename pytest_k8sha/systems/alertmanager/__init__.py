@@ -1,9 +1,9 @@
 """Support for Alertmanager."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import FailoverTool, Lazy, System
 
 SYSTEM = System(
     "Alertmanager",
     __name__,
-    provides=[Lazy("AlertSource", ".alert_sources:ALERT_SOURCES"), Lazy("Check", ".checks:CHECKS")],
+    provides=[FailoverTool(alert_sources=Lazy.part(".alert_sources:ALERT_SOURCES")), Lazy("Check", ".checks:CHECKS")],
 )

@@ -1,15 +1,22 @@
 """Support for Argo Rollouts."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, ReadRule, System
 
 SYSTEM = System(
     "Argo Rollouts",
     __name__,
     reads=[ReadRule("argoproj.io", ["rollouts"], ["availability"])],
     provides=[
-        Lazy("DriftRule", ".drift_rules:DRIFT_RULES"),
-        Lazy("ReadinessRule", ".readiness_rules:READINESS_RULES"),
-        Lazy("TemplateHashLabel", ".template_hash_labels:TEMPLATE_HASH_LABELS"),
-        Lazy("WorkloadKind", ".workload_kinds:WORKLOAD_KINDS"),
+        AddOn(
+            drift_rules=[
+                DriftRule(
+                    annotations=("rollout.argoproj.io/revision", "rollout.argoproj.io/workload-generation"),
+                    kinds=(("argoproj.io", "Rollout"),),
+                )
+            ],
+            readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES"),
+            template_hash_labels=["rollouts-pod-template-hash"],
+        ),
+        Lazy("WorkloadOperator", ".workload_kinds:OPERATOR"),
     ],
 )

@@ -8,6 +8,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
 from pytest_k8sha.rules.workloads.objects import age, value_at
+from pytest_k8sha.rules.workloads.operators import WorkloadOperator
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
@@ -86,14 +87,16 @@ def _check_paused(workload: Workload) -> Finding:
     )
 
 
-WORKLOAD_KINDS = [
-    WorkloadKind(
-        api_version=f"{GROUP}/v1alpha1",
-        kind=KIND,
-        revision_label=HASH,
-        add_workloads=with_rollouts,
-        update_parameters=update_parameters,
-        check_paused=_check_paused,
-        idle_services=idle_services,
+OPERATOR = WorkloadOperator(
+    workload_kinds=(
+        WorkloadKind(
+            api_version=f"{GROUP}/v1alpha1",
+            kind=KIND,
+            revision_label=HASH,
+            add_workloads=with_rollouts,
+            update_parameters=update_parameters,
+            check_paused=_check_paused,
+            idle_services=idle_services,
+        ),
     )
-]
+)

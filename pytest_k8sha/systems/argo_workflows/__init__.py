@@ -1,6 +1,6 @@
 """Support for Argo Workflows."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import FailoverTool, Lazy, ReadRule, System
 
 GROUP = "argoproj.io"
 API_VERSION = f"{GROUP}/v1alpha1"
@@ -14,8 +14,8 @@ SYSTEM = System(
         ReadRule("", ["serviceaccounts"], ["restore"]),
     ],
     provides=[
+        FailoverTool(workflow_engines=Lazy.part(".workflow_engines:WORKFLOW_ENGINES")),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("WorkflowEngine", ".workflow_engines:WORKFLOW_ENGINES"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Calico."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 POLICIES = ["globalnetworkpolicies", "globalnetworksets", "networkpolicies", "networksets", "tiers"]
 SETTINGS = ["bgpconfigurations", "bgppeers", "caliconodestatuses", "felixconfigurations", "ippools"]
@@ -18,12 +18,11 @@ SYSTEM = System(
     ],
     namespaces=["calico-system", "tigera-operator"],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(namespaces=["calico-*"]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("NetworkComponent", ".network_components:NETWORK_COMPONENTS"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
     ],

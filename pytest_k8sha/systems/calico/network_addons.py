@@ -9,6 +9,7 @@ from pytest_k8sha.rules.tenancy.network.addons import (
     PolicyEffect,
 )
 from pytest_k8sha.systems.calico import policy_evaluation
+from pytest_k8sha.systems.calico.network_components import TYPHA
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
@@ -35,5 +36,6 @@ NETWORK_ADDONS = [
         aggregated_group=GROUPS[1],
         ignores=_is_staged,
         enforcer=policy_evaluation.read,
+        components=TYPHA,
     )
 ]

@@ -2,7 +2,7 @@
 
 from pytest_k8sha.rules.workloads.network_components import NetworkComponent
 
-NETWORK_COMPONENTS = [
+TYPHA = tuple(
     NetworkComponent(
         name="Typha",
         api_group=group,
@@ -13,4 +13,4 @@ NETWORK_COMPONENTS = [
         loss_remedy="check that every node reaches port 5473 of every replica, and read the log of calico-node",
     )
     for group in ("crd.projectcalico.org", "projectcalico.org")
-]
+)

@@ -1,17 +1,18 @@
 """Support for Capsule."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 GROUP = "capsule.clastix.io"
 API_VERSION = f"{GROUP}/v1beta2"
+TENANT_LABELS = ("capsule.clastix.io/tenant", "projectcapsule.dev/tenant")
+CREATED_BY = "projectcapsule.dev/created-by"
 
 SYSTEM = System(
     "Capsule",
     __name__,
     reads=[ReadRule(GROUP, ["capsuleconfigurations", "globaltenantresources", "tenants"], ["tenancy"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
-        Lazy("BackgroundDeletion", ".background_deletions:BACKGROUND_DELETIONS"),
+        AddOn(namespaces=["capsule-system"], background_deletions=[(GROUP, "tenants")]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

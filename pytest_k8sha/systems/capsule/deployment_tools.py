@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.changes import DeploymentTool
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.systems.capsule.namespace_managers import CREATED_BY, TENANT_LABELS
+from pytest_k8sha.systems.capsule import CREATED_BY, TENANT_LABELS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

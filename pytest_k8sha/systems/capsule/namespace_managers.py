@@ -8,6 +8,8 @@ from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.rules.tenancy import admission_rules, grants, rbac_rules
 from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceManager, Owner
+from pytest_k8sha.systems.capsule import CREATED_BY
+from pytest_k8sha.systems.capsule import TENANT_LABELS as TENANT_LABELS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -16,8 +18,6 @@ if TYPE_CHECKING:
 
 NAME = "Capsule"
 GROUP_PREFIX = "capsule.clastix.io/"
-TENANT_LABELS = ("capsule.clastix.io/tenant", "projectcapsule.dev/tenant")
-CREATED_BY = "projectcapsule.dev/created-by"
 PROVISIONER = "capsule-namespace-provisioner"
 """The default name of the ClusterRoleBinding that lets the users of Capsule create and patch namespaces."""
 NAMESPACE_WEBHOOK_PATH = "/namespaces/validating"

@@ -10,8 +10,7 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
-from pytest_k8sha.systems.capsule import API_VERSION, SYSTEM
-from pytest_k8sha.systems.capsule.namespace_managers import CREATED_BY, TENANT_LABELS
+from pytest_k8sha.systems.capsule import API_VERSION, CREATED_BY, SYSTEM, TENANT_LABELS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

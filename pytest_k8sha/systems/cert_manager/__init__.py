@@ -1,6 +1,6 @@
 """Support for cert-manager."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import IngressSystem, Lazy, ReadRule, System
 
 SYSTEM = System(
     "cert-manager",
@@ -8,7 +8,7 @@ SYSTEM = System(
     reads=[ReadRule("cert-manager.io", ["certificates"], ["availability"])],
     namespaces=["cert-manager"],
     provides=[
-        Lazy("CertificateIssuer", ".certificate_issuers:CERTIFICATE_ISSUERS"),
+        IngressSystem(certificate_issuers=Lazy.part(".certificate_issuers:CERTIFICATE_ISSUERS")),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
     ],
 )

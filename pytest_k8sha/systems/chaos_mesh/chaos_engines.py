@@ -1,15 +1,20 @@
-"""Registers Chaos Mesh as the engine for its API group."""
+"""Registers Chaos Mesh for its own manifests, and for the faults that a cluster's provider cannot inject."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.chaos.engine import ManifestEngine
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import GROUP
+from pytest_k8sha.faults.chaos.engine import ContainerKiller, ManifestEngine, PartitionBackend
+from pytest_k8sha.faults.chaos.spec import ManifestFormat
+from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP
+from pytest_k8sha.systems.chaos_mesh.install import is_installed
+from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.chaos.engine import ChaosEngine
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.chaos.engine import ChaosEngine, Partitioner
 
 
 def _create(cluster: Cluster) -> ChaosEngine:
@@ -18,4 +23,30 @@ def _create(cluster: Cluster) -> ChaosEngine:
     return ChaosMesh(cluster)
 
 
-CHAOS_ENGINES = [ManifestEngine(GROUP, _create)]
+def _partitioner(cluster: Cluster) -> Partitioner | None:
+    from pytest_k8sha.systems.chaos_mesh.partitioner import MeshPartitioner
+
+    return MeshPartitioner(cluster) if is_installed(cluster) else None
+
+
+def _kill(cluster: Cluster, pod: Object, container: str) -> None:
+    from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
+
+    fault = SingleFault(cluster, pod, "PodChaos", {"action": "container-kill", "containerNames": [container]})
+    try:
+        fault.inject()
+    finally:
+        fault.recover()
+
+
+CHAOS_ENGINES = [
+    ManifestEngine(
+        GROUP,
+        _create,
+        manifest_format=ManifestFormat(
+            "Chaos Mesh", API_VERSION, validate=lambda spec: MeshObject.of(spec).bounded(), duration=fault_duration
+        ),
+        partition_backend=PartitionBackend("Chaos Mesh", _partitioner),
+        container_killer=ContainerKiller("Chaos Mesh", is_installed, _kill),
+    )
+]

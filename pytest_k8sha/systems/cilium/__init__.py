@@ -1,6 +1,6 @@
 """Support for Cilium."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, System
 
 SYSTEM = System(
     "Cilium",
@@ -12,14 +12,12 @@ SYSTEM = System(
     ],
     namespaces=["cilium"],
     provides=[
+        AddOn(readiness_rules=[ReadinessRule("cilium.io", ["CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy"])]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
-        Lazy("FlowRelay", ".flow_relays:FLOW_RELAYS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("NetworkComponent", ".network_components:NETWORK_COMPONENTS"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
-        Lazy("ReadinessRule", ".readiness_rules:READINESS_RULES"),
     ],
 )

@@ -50,17 +50,15 @@ def _peers(cluster: Cluster, relay: Object) -> dict[str, bool]:
     return {node: node in connected for node in agents}
 
 
-FLOW_RELAYS = [
-    FlowRelay(
-        name="Hubble Relay",
-        api_group="cilium.io",
-        labels={"k8s-app": "hubble-relay"},
-        container="hubble-relay",
-        min_replicas=1,
-        peers=_peers,
-        scale_remedy="set the Helm value hubble.relay.replicas, and spread the pods with "
-        "hubble.relay.topologySpreadConstraints",
-        loss_remedy="read the relay's log; check that the Service hubble-peer leads to port 4244 of the agents, that "
-        "this port is open between the nodes, and that Hubble's certificates are valid",
-    )
-]
+HUBBLE_RELAY = FlowRelay(
+    name="Hubble Relay",
+    api_group="cilium.io",
+    labels={"k8s-app": "hubble-relay"},
+    container="hubble-relay",
+    min_replicas=1,
+    peers=_peers,
+    scale_remedy="set the Helm value hubble.relay.replicas, and spread the pods with "
+    "hubble.relay.topologySpreadConstraints",
+    loss_remedy="read the relay's log; check that the Service hubble-peer leads to port 4244 of the agents, that "
+    "this port is open between the nodes, and that Hubble's certificates are valid",
+)

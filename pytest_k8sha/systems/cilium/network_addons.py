@@ -10,6 +10,8 @@ from pytest_k8sha.rules.tenancy.network.addons import (
     specs,
 )
 from pytest_k8sha.systems.cilium import policy_evaluation
+from pytest_k8sha.systems.cilium.flow_relays import HUBBLE_RELAY
+from pytest_k8sha.systems.cilium.network_components import OPERATOR
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.addons import Object
@@ -31,5 +33,7 @@ NETWORK_ADDONS = [
         },
         ip_block_matches_pods=False,
         enforcer=policy_evaluation.read,
+        components=(OPERATOR,),
+        flow_relay=HUBBLE_RELAY,
     )
 ]

@@ -32,14 +32,12 @@ def _leader(cluster: Cluster, pods: Sequence[Object]) -> Object | None:
     return holder_among(value_at(lease, "spec.holderIdentity") or "", pods)
 
 
-NETWORK_COMPONENTS = [
-    NetworkComponent(
-        name="Cilium operator",
-        api_group="cilium.io",
-        labels={"name": "cilium-operator"},
-        container="cilium-operator",
-        leader=_leader,
-        scale_remedy="set the Helm value operator.replicas to 2 or more, and keep the chart's anti-affinity",
-        loss_remedy="read the log of the other replicas, and remove any leader-election-* setting from cilium-config",
-    )
-]
+OPERATOR = NetworkComponent(
+    name="Cilium operator",
+    api_group="cilium.io",
+    labels={"name": "cilium-operator"},
+    container="cilium-operator",
+    leader=_leader,
+    scale_remedy="set the Helm value operator.replicas to 2 or more, and keep the chart's anti-affinity",
+    loss_remedy="read the log of the other replicas, and remove any leader-election-* setting from cilium-config",
+)

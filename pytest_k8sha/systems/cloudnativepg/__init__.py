@@ -1,15 +1,17 @@
 """Support for CloudNativePG."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import DatabaseSystem, Lazy, ReadRule, System
 
 SYSTEM = System(
     "CloudNativePG",
     __name__,
     reads=[ReadRule("postgresql.cnpg.io", ["backups", "clusters", "scheduledbackups"], ["availability"])],
     provides=[
+        DatabaseSystem(
+            families=Lazy.part(".postgres_families:POSTGRES_FAMILIES"),
+            switchover_kinds=[("postgresql.cnpg.io", "Cluster")],
+        ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("PostgresFamily", ".postgres_families:POSTGRES_FAMILIES"),
-        Lazy("SwitchoverKind", ".switchover_kinds:SWITCHOVER_KINDS"),
         Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS"),
     ],
 )

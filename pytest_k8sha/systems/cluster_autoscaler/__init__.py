@@ -1,13 +1,13 @@
 """Support for Cluster Autoscaler."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import AddOn, Lazy, System
 
 SYSTEM = System(
     "Cluster Autoscaler",
     __name__,
     provides=[
+        AddOn(node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS")),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NodeAutoscaler", ".node_autoscalers:NODE_AUTOSCALERS"),
-        Lazy("NodeBoundPods", ".node_bound_pods:NODE_BOUND_PODS"),
     ],
 )

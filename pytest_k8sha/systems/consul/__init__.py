@@ -1,6 +1,6 @@
 """Support for Consul."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, System
 
 GROUP = "consul.hashicorp.com"
 API_VERSION = f"{GROUP}/v1alpha1"
@@ -10,10 +10,14 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, ["serviceintentions"], ["tenancy"]), ReadRule(GROUP, ["*"], ["failover"])],
     provides=[
+        AddOn(
+            sidecar_injectors=[
+                SidecarInjector("consul-dataplane", opt_out=("consul.hashicorp.com/connect-inject", "false"))
+            ]
+        ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
         Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
-        Lazy("SidecarInjector", ".sidecar_injectors:SIDECAR_INJECTORS"),
     ],
 )

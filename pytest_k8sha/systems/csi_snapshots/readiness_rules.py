@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs.custom_readiness import ReadinessRule
+from pytest_k8sha.core.add_ons import ReadinessRule
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -1,6 +1,8 @@
 """Support for Amazon EKS."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ManagedService, ReadRule, System
+
+EKS = ManagedService("EKS", "eks.amazonaws.com/nodegroup", "-eks-", api_servers=2)
 
 SYSTEM = System(
     "Amazon EKS",
@@ -9,8 +11,5 @@ SYSTEM = System(
         ReadRule("networking.k8s.aws", ["applicationnetworkpolicies", "clusternetworkpolicies"], ["tenancy"]),
         ReadRule("vpcresources.k8s.aws", ["securitygrouppolicies"], ["tenancy"]),
     ],
-    provides=[
-        Lazy("ManagedService", ".managed_services:MANAGED_SERVICES"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-    ],
+    provides=[AddOn(managed_services=[EKS]), Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
 )

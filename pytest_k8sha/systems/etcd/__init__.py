@@ -1,9 +1,12 @@
 """Support for etcd: the health of its members, its snapshots, and restores."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import Lazy, StorageSystem, System
 
 SYSTEM = System(
     "etcd",
     __name__,
-    provides=[Lazy("Check", ".checks:CHECKS"), Lazy("DatastoreBackup", ".datastore_backups:DATASTORE_BACKUPS")],
+    provides=[
+        StorageSystem(datastore_backups=Lazy.part(".datastore_backups:DATASTORE_BACKUPS")),
+        Lazy("Check", ".checks:CHECKS"),
+    ],
 )

@@ -1,6 +1,6 @@
 """Support for external-dns."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SingletonProgram, System
 
 GROUP = "externaldns.k8s.io"
 
@@ -9,8 +9,8 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, ["dnsendpoints"], ["failover"])],
     provides=[
+        AddOn(singleton_programs=[SingletonProgram("external-dns")]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("SingletonProgram", ".singleton_programs:SINGLETON_PROGRAMS"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Gatekeeper."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 SYSTEM = System(
     "Gatekeeper",
@@ -8,9 +8,11 @@ SYSTEM = System(
     reads=[ReadRule("constraints.gatekeeper.sh", ["*"], ["tenancy"])],
     namespaces=["gatekeeper-system"],
     provides=[
+        AddOn(
+            enforcement_settings=["enforcementAction deny"],
+            graceful_shutdowns=Lazy.part(".graceful_shutdowns:GRACEFUL_SHUTDOWNS"),
+        ),
         Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
-        Lazy("EnforcementSetting", ".enforcement_settings:ENFORCEMENT_SETTINGS"),
-        Lazy("GracefulShutdown", ".graceful_shutdowns:GRACEFUL_SHUTDOWNS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
     ],

@@ -2,7 +2,7 @@
 
 import re
 
-from pytest_k8sha.rules.workloads.container_shutdown import GracefulShutdown
+from pytest_k8sha.core.add_ons import GracefulShutdown
 
 GATEKEEPER_DELAY, GATEKEEPER_DELAY_SINCE = 10, 23
 """The default of ``--shutdown-delay`` in seconds (main.go), and the minor version whose source was read for it."""

@@ -1,14 +1,16 @@
 """Support for the Gateway API."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import IngressSystem, Lazy, System
 
 SYSTEM = System(
     "Gateway API",
     __name__,
     provides=[
-        Lazy("RouteAPI", ".route_apis:ROUTE_APIS"),
-        Lazy("RouteHostCheck", ".route_host_checks:ROUTE_HOST_CHECKS"),
+        IngressSystem(
+            route_apis=Lazy.part(".route_apis:ROUTE_APIS"),
+            host_checks=Lazy.part(".route_host_checks:ROUTE_HOST_CHECKS"),
+            tls_hosts=Lazy.part(".tls_host_finders:TLS_HOST_FINDERS"),
+        ),
         Lazy("RouteLinter", ".route_linters:ROUTE_LINTERS"),
-        Lazy("TlsHostFinder", ".tls_host_finders:TLS_HOST_FINDERS"),
     ],
 )

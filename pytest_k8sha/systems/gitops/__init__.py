@@ -1,15 +1,29 @@
 """Support for Argo CD and Flux."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, System
 
 SYSTEM = System(
     "Argo CD and Flux",
     __name__,
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(
+            namespaces=["argocd", "flux-system"],
+            drift_rules=[
+                DriftRule(
+                    labels=(
+                        "app.kubernetes.io/instance",
+                        "argocd.argoproj.io/instance",
+                        "kustomize.toolkit.fluxcd.io/name",
+                        "kustomize.toolkit.fluxcd.io/namespace",
+                        "helm.toolkit.fluxcd.io/name",
+                        "helm.toolkit.fluxcd.io/namespace",
+                    ),
+                    annotations=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/installation-id"),
+                )
+            ],
+            readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES"),
+        ),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("DriftRule", ".drift_rules:DRIFT_RULES"),
-        Lazy("ReadinessRule", ".readiness_rules:READINESS_RULES"),
         Lazy("ReleaseKind", ".release_kinds:RELEASE_KINDS"),
     ],
 )

@@ -1,16 +1,20 @@
 """Support for Google Kubernetes Engine."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ManagedService, ReadRule, System
+
+GKE = ManagedService("GKE", "cloud.google.com/gke-nodepool", "-gke.")
 
 SYSTEM = System(
     "Google Kubernetes Engine",
     __name__,
     reads=[ReadRule("networking.gke.io", ["fqdnnetworkpolicies"], ["tenancy"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
-        Lazy("ManagedNamespace", ".managed_namespaces:MANAGED_NAMESPACES"),
-        Lazy("ManagedService", ".managed_services:MANAGED_SERVICES"),
+        AddOn(
+            namespaces=["gke-*"],
+            managed_namespaces=["gke-managed-*", "gmp-system", "gmp-public", "gke-gmp-system"],
+            managed_services=[GKE],
+            node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS"),
+        ),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("NodeBoundPods", ".node_bound_pods:NODE_BOUND_PODS"),
     ],
 )

@@ -1,14 +1,16 @@
 """Support for HAProxy."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import FailoverTool, Lazy, System
 
 SYSTEM = System(
     "HAProxy",
     __name__,
     provides=[
+        FailoverTool(
+            mechanisms=Lazy.part(".failover_mechanisms:FAILOVER_MECHANISMS"),
+            subcommands=Lazy.part(".subcommands:SUBCOMMANDS"),
+        ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("MechanismKind", ".failover_mechanisms:FAILOVER_MECHANISMS"),
-        Lazy("Subcommand", ".subcommands:SUBCOMMANDS"),
         Lazy("TextFormat", ".text_formats:TEXT_FORMATS"),
     ],
 )

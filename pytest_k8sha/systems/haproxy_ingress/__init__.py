@@ -1,9 +1,9 @@
 """Support for HAProxy Kubernetes Ingress Controller."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import IngressSystem, Lazy, System
 
 SYSTEM = System(
     "HAProxy Kubernetes Ingress Controller",
     __name__,
-    provides=[Lazy("IngressController", ".ingress_controllers:INGRESS_CONTROLLERS")],
+    provides=[IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS"))],
 )

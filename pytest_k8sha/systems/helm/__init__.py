@@ -5,8 +5,5 @@ from pytest_k8sha.extension import Lazy, System
 SYSTEM = System(
     "Helm",
     __name__,
-    provides=[
-        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("PackageFormat", ".package_formats:PACKAGE_FORMATS"),
-    ],
+    provides=[Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS")],
 )

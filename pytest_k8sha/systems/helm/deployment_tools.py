@@ -1,11 +1,12 @@
-"""Recognizes the objects of a Helm release."""
+"""Recognizes the objects of a Helm release, and lets ``apply`` take charts."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.changes import DeploymentTool
+from pytest_k8sha.clusters.kube.changes import DeploymentTool, PackageFormat
 from pytest_k8sha.clusters.kube.objects import annotations_of
+from pytest_k8sha.systems.helm import charts
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -22,5 +23,6 @@ DEPLOYMENT_TOOLS = [
         _release,
         keeps=lambda obj: annotations_of(obj).get("helm.sh/resource-policy") == "keep",
         is_hook=lambda obj: "helm.sh/hook" in annotations_of(obj),
+        package_format=PackageFormat(charts.is_chart, charts.render),
     )
 ]

@@ -1,6 +1,6 @@
 """Support for the Hierarchical Namespace Controller."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 GROUP = "hnc.x-k8s.io"
 API_VERSION = f"{GROUP}/v1alpha2"
@@ -14,7 +14,7 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, _RESOURCES, ["tenancy"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(namespaces=["hnc-system"]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

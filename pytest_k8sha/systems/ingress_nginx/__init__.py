@@ -1,13 +1,15 @@
 """Support for ingress-nginx."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, System
 
 SYSTEM = System(
     "ingress-nginx",
     __name__,
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
-        Lazy("GracefulShutdown", ".graceful_shutdowns:GRACEFUL_SHUTDOWNS"),
-        Lazy("IngressController", ".ingress_controllers:INGRESS_CONTROLLERS"),
+        AddOn(
+            namespaces=["ingress-nginx"],
+            graceful_shutdowns=[GracefulShutdown("ingress-nginx", drain_command="/wait-shutdown")],
+        ),
+        IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
     ],
 )

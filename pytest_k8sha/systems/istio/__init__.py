@@ -1,8 +1,11 @@
 """Support for Istio."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, SidecarInjector, System
 
 _ROUTING = ["destinationrules", "gateways", "serviceentries", "virtualservices", "workloadentries"]
+
+INJECTED_IMAGE = "auto"
+"""The image of a container that Istio's webhook completes when a pod is created."""
 
 SYSTEM = System(
     "Istio",
@@ -17,15 +20,32 @@ SYSTEM = System(
     ],
     namespaces=["istio-system"],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(
+            namespaces=["istio-*"],
+            readiness_rules=[
+                ReadinessRule(
+                    "networking.istio.io",
+                    ["VirtualService", "DestinationRule", "Gateway", "ServiceEntry", "Sidecar", "EnvoyFilter"],
+                ),
+                ReadinessRule(
+                    "security.istio.io", ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"]
+                ),
+            ],
+            sidecar_injectors=[
+                SidecarInjector(
+                    "istio-proxy",
+                    placeholder_image=INJECTED_IMAGE,
+                    shutdown="Istio's proxy drains by its terminationDrainDuration",
+                    opt_out=("sidecar.istio.io/inject", "false"),
+                )
+            ],
+        ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FileKind", ".file_kinds:FILE_KINDS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
-        Lazy("ReadinessRule", ".readiness_rules:READINESS_RULES"),
         Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
         Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
-        Lazy("SidecarInjector", ".sidecar_injectors:SIDECAR_INJECTORS"),
     ],
 )

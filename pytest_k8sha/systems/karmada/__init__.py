@@ -1,6 +1,6 @@
 """Support for Karmada."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, ReadRule, System
 
 POLICIES = [
     "propagationpolicies",
@@ -19,8 +19,20 @@ SYSTEM = System(
         ReadRule("work.karmada.io", ["resourcebindings", "clusterresourcebindings"], ["failover"]),
     ],
     provides=[
+        AddOn(
+            drift_rules=[
+                DriftRule(
+                    labels=("work.karmada.io/permanent-id",),
+                    annotations=(
+                        "work.karmada.io/name",
+                        "work.karmada.io/namespace",
+                        "resourcetemplate.karmada.io/managed-labels",
+                        "resourcetemplate.karmada.io/managed-annotations",
+                    ),
+                )
+            ]
+        ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("DriftRule", ".drift_rules:DRIFT_RULES"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),

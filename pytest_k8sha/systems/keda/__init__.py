@@ -1,14 +1,14 @@
 """Support for KEDA."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 SYSTEM = System(
     "KEDA",
     __name__,
     reads=[ReadRule("keda.sh", ["scaledobjects"], ["availability"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
-        Lazy("AutoscalerGenerator", ".autoscaler_generators:AUTOSCALER_GENERATORS"),
+        AddOn(namespaces=["keda"]),
+        Lazy("WorkloadOperator", ".autoscaler_generators:OPERATOR"),
         Lazy("ManifestAutoscaler", ".manifest_autoscalers:MANIFEST_AUTOSCALERS"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
     ],

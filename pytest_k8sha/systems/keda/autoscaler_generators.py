@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, owner_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads.scale_to_zero import AutoscalerGenerator, AutoscalerProblem, source_of
+from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, AutoscalerProblem, WorkloadOperator
+from pytest_k8sha.rules.workloads.scale_to_zero import source_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -60,4 +61,4 @@ KEDA = AutoscalerGenerator(
     "and delete that autoscaler",
 )
 
-AUTOSCALER_GENERATORS = [KEDA]
+OPERATOR = WorkloadOperator(autoscaler_generator=KEDA)

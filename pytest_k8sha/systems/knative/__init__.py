@@ -1,12 +1,9 @@
 """Support for Knative Serving."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import AddOn, Lazy, System
 
 SYSTEM = System(
     "Knative Serving",
     __name__,
-    provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
-        Lazy("WorkloadScaler", ".workload_scalers:WORKLOAD_SCALERS"),
-    ],
+    provides=[AddOn(namespaces=["knative-*"]), Lazy("WorkloadOperator", ".workload_scalers:OPERATOR")],
 )

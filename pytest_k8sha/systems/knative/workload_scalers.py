@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
-from pytest_k8sha.rules.workloads.scale_to_zero import WorkloadScaler
+from pytest_k8sha.rules.workloads.operators import WorkloadOperator, WorkloadScaler
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload
@@ -22,10 +22,10 @@ def knative_minimum(workload: Workload) -> int | None:
     return int(bound) if bound.isdecimal() else 0
 
 
-WORKLOAD_SCALERS = [
-    WorkloadScaler(
+OPERATOR = WorkloadOperator(
+    scaler=WorkloadScaler(
         "Knative",
         knative_minimum,
         "set the annotation autoscaling.knative.dev/min-scale: {replicas} in the Knative Service's template",
     )
-]
+)

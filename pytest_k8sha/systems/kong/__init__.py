@@ -1,12 +1,12 @@
 """Support for Kong."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, System
 
 SYSTEM = System(
     "Kong",
     __name__,
     provides=[
-        Lazy("GracefulShutdown", ".graceful_shutdowns:GRACEFUL_SHUTDOWNS"),
-        Lazy("IngressController", ".ingress_controllers:INGRESS_CONTROLLERS"),
+        AddOn(graceful_shutdowns=[GracefulShutdown("Kong", sleep_command=r"\bkong quit --wait[= ]")]),
+        IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
     ],
 )

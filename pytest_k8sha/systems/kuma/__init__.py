@@ -1,13 +1,13 @@
 """Support for Kuma."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, System
 
 SYSTEM = System(
     "Kuma",
     __name__,
     reads=[ReadRule("kuma.io", ["meshtrafficpermissions"], ["tenancy"])],
     provides=[
+        AddOn(sidecar_injectors=[SidecarInjector("kuma-sidecar", opt_out=("kuma.io/sidecar-injection", "disabled"))]),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("SidecarInjector", ".sidecar_injectors:SIDECAR_INJECTORS"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Kyverno."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 SYSTEM = System(
     "Kyverno",
@@ -8,8 +8,8 @@ SYSTEM = System(
     reads=[ReadRule("kyverno.io", ["clusterpolicies", "policies"], ["tenancy"])],
     namespaces=["kyverno"],
     provides=[
+        AddOn(enforcement_settings=["failureAction Enforce"]),
         Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
-        Lazy("EnforcementSetting", ".enforcement_settings:ENFORCEMENT_SETTINGS"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
     ],
 )

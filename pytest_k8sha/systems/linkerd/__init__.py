@@ -1,6 +1,6 @@
 """Support for Linkerd."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, System
 
 POLICIES = ["authorizationpolicies", "serverauthorizations", "servers"]
 AUTHENTICATIONS = ["meshtlsauthentications", "networkauthentications"]
@@ -19,10 +19,10 @@ SYSTEM = System(
     ],
     namespaces=["linkerd"],
     provides=[
+        AddOn(sidecar_injectors=[SidecarInjector("linkerd-proxy", opt_out=("linkerd.io/inject", "disabled"))]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
         Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
-        Lazy("SidecarInjector", ".sidecar_injectors:SIDECAR_INJECTORS"),
     ],
 )

@@ -35,7 +35,7 @@ READ_TIMEOUT = 30.0
 """Timeout in seconds for reading a cluster's exports and imports."""
 
 INTERNAL_IMPORTS: ExtensionPoint[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] = ExtensionPoint(
-    "InternalImport"
+    "AddOn.internal_imports"
 )
 """Functions that yield the imports that an implementation keeps for itself. Each gets the imports of one cluster and
 the services of the fleet, all by NAMESPACE/NAME."""

@@ -1,15 +1,15 @@
 """Support for MinIO Operator."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, StorageSystem, System
 
 SYSTEM = System(
     "MinIO Operator",
     __name__,
     reads=[ReadRule("minio.min.io", ["tenants"], ["availability"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(namespaces=["minio"]),
+        StorageSystem(ledger_stores=Lazy.part(".ledger_stores:LEDGER_STORES")),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("LedgerStore", ".ledger_stores:LEDGER_STORES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("UndoHandler", ".undo_handlers:UNDO_HANDLERS"),
     ],

@@ -1,9 +1,12 @@
 """Support for MySQL."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import DatabaseSystem, Lazy, System
 
 SYSTEM = System(
     "MySQL",
     __name__,
-    provides=[Lazy("Engine", ".database_engines:DATABASE_ENGINES"), Lazy("LintRules", ".lint_rules:LINT_RULES")],
+    provides=[
+        DatabaseSystem(engines=Lazy.part(".database_engines:DATABASE_ENGINES")),
+        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+    ],
 )

@@ -1,16 +1,24 @@
 """Support for OpenShift."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PublicBindings, ReadRule, System
 
 SYSTEM = System(
     "OpenShift",
     __name__,
     reads=[ReadRule("network.openshift.io", ["egressnetworkpolicies"], ["tenancy"])],
     provides=[
-        Lazy("DefaultPermissions", ".default_permissions:DEFAULT_PERMISSIONS"),
-        Lazy("ManagedNamespace", ".managed_namespaces:MANAGED_NAMESPACES"),
+        AddOn(
+            default_permissions=Lazy.part(".default_permissions:DEFAULT_PERMISSIONS"),
+            managed_namespaces=["openshift-*"],
+            node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS"),
+            public_bindings=[
+                PublicBindings(
+                    roles={"basic-user": ("Group system:authenticated",)},
+                    subjects={"Group system:authenticated:oauth": "every user who logs in to OpenShift"},
+                    self_reviews=frozenset({("authorization.openshift.io", "selfsubjectrulesreviews")}),
+                )
+            ],
+        ),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("NodeBoundPods", ".node_bound_pods:NODE_BOUND_PODS"),
-        Lazy("PublicBindings", ".public_bindings:PUBLIC_BINDINGS"),
     ],
 )

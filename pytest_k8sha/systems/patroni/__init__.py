@@ -1,5 +1,7 @@
 """Support for Patroni."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import DatabaseSystem, Lazy, System
 
-SYSTEM = System("Patroni", __name__, provides=[Lazy("PostgresFamily", ".postgres_families:POSTGRES_FAMILIES")])
+SYSTEM = System(
+    "Patroni", __name__, provides=[DatabaseSystem(families=Lazy.part(".postgres_families:POSTGRES_FAMILIES"))]
+)

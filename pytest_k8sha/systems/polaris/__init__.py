@@ -1,6 +1,6 @@
 """Support for the admission webhook of Polaris."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 WEBHOOK = "polaris.fairwinds.com"
 
@@ -9,10 +9,12 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule("apps", ["deployments"], ["tenancy"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(
+            namespaces=["polaris"],
+            enforcement_settings=["severity danger"],
+            exempting_annotations=Lazy.part(".exempting_annotations:EXEMPTING_ANNOTATIONS"),
+        ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("EnforcementSetting", ".enforcement_settings:ENFORCEMENT_SETTINGS"),
-        Lazy("ExemptingAnnotation", ".exempting_annotations:EXEMPTING_ANNOTATIONS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],
 )

@@ -1,14 +1,16 @@
 """Support for PostgreSQL."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import DatabaseSystem, Lazy, System
 
 SYSTEM = System(
     "PostgreSQL",
     __name__,
     provides=[
-        Lazy("DatabaseOperator", ".database_operators:DATABASE_OPERATORS"),
-        Lazy("Engine", ".database_engines:DATABASE_ENGINES"),
-        Lazy("FailoverRemedies", ".failover_remedies:FAILOVER_REMEDIES"),
+        DatabaseSystem(
+            operators=Lazy.part(".database_operators:DATABASE_OPERATORS"),
+            engines=Lazy.part(".database:ENGINE"),
+            remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),
+        ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],
 )

@@ -46,7 +46,7 @@ class Family:
     explain: Callable[[PodDatabase, Replication], Replication] | None = None
 
 
-POSTGRES_FAMILIES: ExtensionPoint[Family] = ExtensionPoint("PostgresFamily", Family)
+POSTGRES_FAMILIES: ExtensionPoint[Family] = ExtensionPoint("DatabaseSystem.families", Family)
 
 CITUS = "citus-group"
 """The label that Patroni uses to distinguish the groups of a Citus cluster, which share one name (docs/citus.rst,

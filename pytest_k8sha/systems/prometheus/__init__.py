@@ -1,6 +1,6 @@
 """Support for Prometheus and its operator."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, System
 
 GROUP = "monitoring.coreos.com"
 
@@ -11,11 +11,18 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, _RESOURCES, ["availability"]), ReadRule(GROUP, ["prometheusrules"], ["failover"])],
     provides=[
+        AddOn(
+            readiness_rules=[
+                ReadinessRule(
+                    "monitoring.coreos.com",
+                    ["ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule", "AlertmanagerConfig"],
+                )
+            ]
+        ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("MetricSource", ".metric_sources:METRIC_SOURCES"),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
-        Lazy("ReadinessRule", ".readiness_rules:READINESS_RULES"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Rancher."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 GROUP = "management.cattle.io"
 API_VERSION = f"{GROUP}/v3"
@@ -12,7 +12,7 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, ["projects"], ["tenancy"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(namespaces=["cattle-*", "fleet-*"]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

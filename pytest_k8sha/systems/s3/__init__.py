@@ -1,14 +1,16 @@
 """Support for S3 and compatible object stores."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import Lazy, StorageSystem, System
 
 SYSTEM = System(
     "S3",
     __name__,
     provides=[
+        StorageSystem(
+            dump_buckets=Lazy.part(".dump_buckets:DUMP_BUCKETS"),
+            record_stores=Lazy.part(".record_stores:RECORD_STORES"),
+        ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("DumpBucket", ".dump_buckets:DUMP_BUCKETS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("RecordStore", ".record_stores:RECORD_STORES"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Submariner."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
 
 GROUP = "submariner.io"
 
@@ -9,8 +9,8 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, ["brokers", "clusters", "endpoints", "gateways", "submariners"], ["failover"])],
     provides=[
+        AddOn(internal_imports=Lazy.part(".internal_imports:INTERNAL_IMPORTS")),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("InternalImport", ".internal_imports:INTERNAL_IMPORTS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
         Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),

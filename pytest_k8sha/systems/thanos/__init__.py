@@ -1,6 +1,6 @@
 """Support for Thanos."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SingletonProgram, System
 
 GROUP = "monitoring.coreos.com"
 
@@ -9,9 +9,9 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule(GROUP, ["prometheuses", "thanosrulers"], ["failover"])],
     provides=[
+        AddOn(singleton_programs=[SingletonProgram("thanos", "compact")]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("MetricSource", ".metric_sources:METRIC_SOURCES"),
-        Lazy("SingletonProgram", ".singleton_programs:SINGLETON_PROGRAMS"),
     ],
 )

@@ -1,15 +1,17 @@
 """Support for Traefik."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, ReadRule, System
 
 SYSTEM = System(
     "Traefik",
     __name__,
     reads=[ReadRule("traefik.io", ["middlewares"], ["availability"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
-        Lazy("GracefulShutdown", ".graceful_shutdowns:GRACEFUL_SHUTDOWNS"),
-        Lazy("IngressController", ".ingress_controllers:INGRESS_CONTROLLERS"),
+        AddOn(
+            namespaces=["traefik"],
+            graceful_shutdowns=[GracefulShutdown("Traefik", delay_flag=r"\S+\.requestAcceptGraceTimeout")],
+        ),
+        IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
         Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
     ],
 )

@@ -1,17 +1,41 @@
 """Support for Velero."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, IgnoredMetadata, Lazy, ReadRule, StorageSystem, System
+
+RESTORE_LABELS = ("velero.io/backup-name", "velero.io/restore-name")
+"""Labels that a restore puts on every object."""
+
+VELERO_CLAIM = (
+    "velero.io/volume-snapshot-name",
+    "velero.io/data-upload-name",
+    "backup.velero.io/must-include-additional-items",
+    "backup.velero.io/skipped-no-csi-pv",
+)
+"""Labels and annotations by which Velero finds the snapshot of a claim again (pkg/backup/actions/csi/pvc_action.go)."""
+
+VELERO = ("velero.io/", "backup.velero.io/")
+"""The prefix of Velero's annotations on a VolumeSnapshot (pkg/backup/actions/csi/volumesnapshot_action.go)."""
 
 SYSTEM = System(
     "Velero",
     __name__,
     reads=[ReadRule("velero.io", ["*"], ["restore"])],
     provides=[
-        Lazy("AddOnNamespace", ".add_on_namespaces:ADD_ON_NAMESPACES"),
+        AddOn(
+            namespaces=["velero"],
+            ignored_metadata=[
+                IgnoredMetadata(labels=RESTORE_LABELS),
+                IgnoredMetadata(
+                    labels=VELERO_CLAIM, annotations=VELERO_CLAIM, api_group="", kind="PersistentVolumeClaim"
+                ),
+                IgnoredMetadata(labels=VELERO, annotations=VELERO, api_group="snapshot.storage.k8s.io"),
+            ],
+        ),
+        StorageSystem(
+            plan_sections=Lazy.part(".restore_plan_sections:RESTORE_PLAN_SECTIONS"),
+            plan_validators=Lazy.part(".restore_plan_validators:RESTORE_PLAN_VALIDATORS"),
+        ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("IgnoredMetadata", ".ignored_metadata:IGNORED_METADATA"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("RestorePlanSection", ".restore_plan_sections:RESTORE_PLAN_SECTIONS"),
-        Lazy("RestorePlanValidator", ".restore_plan_validators:RESTORE_PLAN_VALIDATORS"),
     ],
 )

@@ -189,6 +189,7 @@ def test_type_checkers_and_programs_see_the_same_extension_api() -> None:
     source = Path(extension.__file__).read_text()
     declared = re.findall(r"import (\w+) as \1$", source, re.MULTILINE)
     declared += re.findall(r"^    ([a-z]\w*) = \w+$", source, re.MULTILINE)
+    declared += re.findall(r"^class (\w+)", source, re.MULTILINE)
     assert sorted(declared) == extension.__all__
     assert all(getattr(extension, name) for name in extension.__all__)
 

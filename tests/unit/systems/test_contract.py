@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import fields
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -15,6 +16,7 @@ from pytest_k8sha.cli import catalog
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import TYPE_NAMES, ExtensionPoint, Lazy, System, systems
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.extension import AddOn, DatabaseSystem, FailoverTool, IngressSystem, StorageSystem
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
 from pytest_k8sha.rules.system_checks import CHECKS
@@ -35,7 +37,7 @@ def extension_points() -> list[ExtensionPoint[object]]:
     return [
         getattr(import_module(name), constant)
         for name, path in NAMES.items()
-        for constant in re.findall(r"^(\w+): ExtensionPoint\[.*\] = ExtensionPoint\(", path.read_text(), re.MULTILINE)
+        for constant in re.findall(r"^(\w+): ExtensionPoint\[.*\] = ", path.read_text(), re.MULTILINE)
         if "._compat" not in name
     ]
 
@@ -51,8 +53,19 @@ def checks_of(system: System) -> list[CheckSpec]:
     return [spec for spec in specs if spec]
 
 
-def test_each_type_has_one_extension_point() -> None:
-    assert sorted(point.name for point in extension_points()) == sorted(TYPE_NAMES)
+def test_each_type_has_an_extension_point() -> None:
+    assert {point.name.partition(".")[0] for point in extension_points()} == TYPE_NAMES
+
+
+def test_each_field_of_a_declaration_is_read() -> None:
+    """These types have no other use, so a field without a view would be ignored."""
+    declarations = (AddOn, DatabaseSystem, FailoverTool, IngressSystem, StorageSystem)
+    names = {f"{declaration.__name__}.{field.name}" for declaration in declarations for field in fields(declaration)}
+    assert names - {point.name for point in extension_points()} == set()
+
+
+def test_each_earlier_point_leads_to_a_current_one() -> None:
+    assert set(POINTS.values()) - {point.name for point in extension_points()} == set()
 
 
 def test_all_that_a_system_declares_loads(system: System) -> None:

@@ -59,7 +59,7 @@ class DumpBucket(Protocol):
         """Yields the content in chunks."""
 
 
-DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = ExtensionPoint("DumpBucket")
+DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = ExtensionPoint("StorageSystem.dump_buckets")
 
 
 def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "") -> list[Dump]:

@@ -34,7 +34,7 @@ class AlertSource:
     watch: Callable[[Alerts, Path], AbstractContextManager[AlertWatcher]]
 
 
-ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint("AlertSource", AlertSource)
+ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint("FailoverTool.alert_sources", AlertSource)
 
 
 def watch_alerts(alerts: Alerts, folder: Path) -> AbstractContextManager[AlertWatcher]:

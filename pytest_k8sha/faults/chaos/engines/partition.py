@@ -7,18 +7,18 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import TYPE_CHECKING, cast
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.providers.base import Address, SupportsPartitions
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, PartitionBackend, Partitioner
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
@@ -28,28 +28,9 @@ if TYPE_CHECKING:
 CAPABILITY = "faults:partitions"
 
 
-class Partitioner(Protocol):
-    """Drops the packets of pods. Every method may raise `K8shaError`."""
-
-    def partition(self, pod: Object, addresses: Sequence[Address]) -> None:
-        """Journals the fault, then drops the packets between the pod and the addresses, in both directions."""
-
-    def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
-        """Returns the addresses that answer a TCP connection from the pod. A refusal is an answer."""
-
-    def rejoin(self, pod: Object) -> None:
-        """Undoes `partition`. Idempotent."""
-
-
-@dataclass(frozen=True)
-class PartitionBackend:
-    """Partitions pods where the provider cannot. ``create`` returns None if the cluster lacks the system ``name``."""
-
-    name: str
-    create: Callable[[Cluster], Partitioner | None]
-
-
-PARTITION_BACKENDS: ExtensionPoint[PartitionBackend] = ExtensionPoint("PartitionBackend", PartitionBackend)
+PARTITION_BACKENDS: ExtensionPoint[PartitionBackend] = ExtensionPoint(
+    "ManifestEngine.partition_backend", PartitionBackend
+)
 
 
 class _ProviderPartitioner:

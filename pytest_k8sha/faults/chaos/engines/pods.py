@@ -6,7 +6,6 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of
@@ -14,11 +13,11 @@ from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.engine import Candidates, ContainerKiller, Observation, Target
 from pytest_k8sha.rules.workloads.model import Workload, is_serving
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Iterable, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
@@ -35,16 +34,7 @@ MAX_PARALLEL = 8
 so a serial injection would distort the measurement."""
 
 
-@dataclass(frozen=True)
-class ContainerKiller:
-    """Kills containers where the provider cannot. ``kill`` gets the pod and the name of its container."""
-
-    name: str
-    is_installed: Callable[[Cluster], bool]
-    kill: Callable[[Cluster, Object, str], None]
-
-
-CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint("ContainerKiller", ContainerKiller)
+CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint("ManifestEngine.container_killer", ContainerKiller)
 
 
 def container_killer_of(cluster: Cluster) -> ContainerKiller | None:

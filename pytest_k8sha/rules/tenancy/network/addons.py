@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.enforcers import Enforcer
     from pytest_k8sha.rules.tenancy.network.policy import Direction
+    from pytest_k8sha.rules.workloads.network_components import FlowRelay, NetworkComponent
 
     Object = Mapping[str, Any]
 
@@ -56,6 +57,9 @@ class NetworkAddon:
     enforcer: Callable[[ClusterView], Enforcer | None] | None = None
     """Reads its policies to evaluate which tenant reaches which, and returns None if there is nothing to evaluate. If
     it raises `NotEvaluated` or `RequestError`, only ``kinds`` apply."""
+    components: tuple[NetworkComponent, ...] = ()
+    """The Deployments that its agents depend on."""
+    flow_relay: FlowRelay | None = None
 
     def serves(self, kind: Kind) -> bool:
         return bool(kind.group) and kind.group in {self.group, self.aggregated_group}

@@ -11,6 +11,7 @@ from typing import Any, cast
 
 import pytest
 
+from pytest_k8sha._compat.system_constants import FAMILIES
 from pytest_k8sha.core.errors import Inconclusive, TransportError
 from pytest_k8sha.disaster_recovery.databases import client_session
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites, MemberWrites
@@ -19,7 +20,6 @@ from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 from pytest_k8sha.systems.postgres import psql
 from pytest_k8sha.systems.postgres.database import Postgres, PostgresPlug
-from pytest_k8sha.systems.postgres.earlier_names import FAMILIES
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 

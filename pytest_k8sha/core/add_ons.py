@@ -1,0 +1,135 @@
+"""The plain facts that a system states in `pytest_k8sha.extension.AddOn`. This module imports nothing of the package,
+because every system's ``__init__.py`` may use it."""
+
+from __future__ import annotations
+
+from dataclasses import KW_ONLY, dataclass
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+
+
+@dataclass(frozen=True)
+class DriftRule:
+    """What a system adds to the comparison of clusters, and what it exempts."""
+
+    labels: tuple[str, ...] = ()
+    annotations: tuple[str, ...] = ()
+    """The keys under which it records per-cluster state. They are ignored in an object's own metadata, and compared in
+    a pod template or a selector."""
+    kinds: tuple[tuple[str, str], ...] = ()
+    """Its application kinds, as (API group, kind): see `optional_kinds`."""
+
+
+@dataclass(frozen=True)
+class ExemptingAnnotation:
+    """An annotation with which an object can ask the validating webhook of this name to skip it."""
+
+    webhook: str
+    key: str
+    value: str
+    remedy: str
+
+
+@dataclass(frozen=True)
+class GracefulShutdown:
+    """How a program keeps serving while its pod terminates. Regular expressions must have no capturing groups."""
+
+    program: str
+    drain_command: str = ""
+    """The prefix of a preStop command that shuts the program down gracefully."""
+    sleep_command: str = ""
+    """A regular expression for a preStop command that works like ``sleep``, up to its duration."""
+    delay_flag: str = ""
+    """A regular expression for a flag, without ``--``, that sets how long it keeps serving after SIGTERM."""
+    default_delay: Callable[[str], float] | None = None
+    """Returns the seconds for which an image keeps serving without that flag; 0 for the image of another program."""
+
+
+@dataclass(frozen=True)
+class IgnoredMetadata:
+    """Labels and annotations that a backup tool adds, and that are not compared. A key that ends in ``/`` is a prefix.
+
+    ``api_group`` and ``kind`` restrict the objects; None means any.
+    """
+
+    labels: tuple[str, ...] = ()
+    annotations: tuple[str, ...] = ()
+    api_group: str | None = None
+    kind: str | None = None
+
+
+@dataclass(frozen=True)
+class ManagedService:
+    """A managed Kubernetes service. ``label`` is a label that it sets on its nodes. ``version`` is a substring of its
+    API server's version, or empty if the version does not identify the service."""
+
+    name: str
+    label: str
+    version: str = ""
+    api_servers: int = 0
+    """The minimum number of API servers that the service guarantees; 0 if it states none."""
+
+
+@dataclass(frozen=True)
+class PublicBindings:
+    """The bindings to all users that a distribution adds to those of Kubernetes. A subject is written as
+    ``Group NAME`` or ``User NAME``."""
+
+    roles: Mapping[str, tuple[str, ...]]
+    """The subjects that each role is bound to by default."""
+    subjects: Mapping[str, str]
+    """The subjects that include all users, each with a description of its members."""
+    self_reviews: frozenset[tuple[str, str]]
+    """The API group and resource of each review that all users may create for themselves."""
+
+
+@dataclass(frozen=True)
+class ReadinessRule:
+    """When the custom resources of some kinds are ready.
+
+    ``evaluate`` takes the ``status`` and returns whether the object is ready and a description of its state, or None to
+    fall back to the generic conditions. Omit it for kinds whose readiness no controller reports: like a ConfigMap, they
+    are ready as soon as they exist.
+    """
+
+    api_group: str
+    kinds: Collection[str]
+    evaluate: Callable[[dict[str, Any]], tuple[bool, str] | None] | None = None
+
+
+@dataclass(frozen=True)
+class SidecarInjector:
+    """The webhook of a service mesh. ``container`` is the name of the proxy container that it adds."""
+
+    container: str
+    placeholder_image: str = ""
+    """The image that marks a container of a template as one that the webhook completes."""
+    shutdown: str = "its webhook decides how it shuts down"
+    """How such a container drains without a preStop hook, as a sentence for the report."""
+    opt_out: tuple[str, str] | None = None
+    """The key and value of the label or annotation that keeps the proxy out of a pod."""
+
+
+@dataclass(frozen=True)
+class SingletonProgram:
+    """A program without leader election, whose replicas would conflict."""
+
+    image: str
+    """The last part of the image's repository, which mirrors keep."""
+    subcommand: str = ""
+
+
+@dataclass(frozen=True)
+class VirtualAddressSystem:
+    """A program that moves an address between hosts. ``stop``, ``start`` and ``running`` are the default shell commands
+    for the proxy behind the address. The other fields are remedies."""
+
+    name: str
+    _: KW_ONLY
+    stop: str
+    start: str
+    running: str
+    if_not_moved: str
+    if_shared: str

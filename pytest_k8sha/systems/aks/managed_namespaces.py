@@ -1,3 +1,0 @@
-"""The namespaces that AKS manages."""
-
-MANAGED_NAMESPACES = ["aks-istio-*", "app-routing-system"]

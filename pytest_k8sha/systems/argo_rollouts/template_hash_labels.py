@@ -1,3 +1,0 @@
-"""The label that distinguishes the ReplicaSets of one Rollout."""
-
-TEMPLATE_HASH_LABELS = ["rollouts-pod-template-hash"]

@@ -1,3 +1,0 @@
-"""The usual namespaces of Calico."""
-
-ADD_ON_NAMESPACES = ["calico-*"]

@@ -1,3 +1,0 @@
-"""The usual namespaces of Capsule."""
-
-ADD_ON_NAMESPACES = ["capsule-system"]

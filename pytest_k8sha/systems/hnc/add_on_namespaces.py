@@ -1,3 +1,0 @@
-"""The usual namespaces of the Hierarchical Namespace Controller."""
-
-ADD_ON_NAMESPACES = ["hnc-system"]

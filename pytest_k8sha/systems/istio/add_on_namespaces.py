@@ -1,3 +1,0 @@
-"""The usual namespaces of Istio."""
-
-ADD_ON_NAMESPACES = ["istio-*"]

@@ -1,3 +1,0 @@
-"""The usual namespaces of KEDA."""
-
-ADD_ON_NAMESPACES = ["keda"]

@@ -1,3 +1,0 @@
-"""The usual namespaces of Knative."""
-
-ADD_ON_NAMESPACES = ["knative-*"]

@@ -1,3 +1,0 @@
-"""The usual namespaces of MinIO."""
-
-ADD_ON_NAMESPACES = ["minio"]

@@ -1,3 +1,0 @@
-"""The namespaces that OpenShift manages."""
-
-MANAGED_NAMESPACES = ["openshift-*"]

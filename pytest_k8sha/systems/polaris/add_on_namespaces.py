@@ -1,3 +1,0 @@
-"""The usual namespace of Polaris."""
-
-ADD_ON_NAMESPACES = ["polaris"]

@@ -1,3 +1,0 @@
-"""The usual namespaces of Traefik."""
-
-ADD_ON_NAMESPACES = ["traefik"]

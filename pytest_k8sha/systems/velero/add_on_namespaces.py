@@ -1,3 +1,0 @@
-"""The usual namespaces of Velero."""
-
-ADD_ON_NAMESPACES = ["velero"]
