@@ -713,6 +713,7 @@ NAMES = {
     "rules.tenancy.rbac_equivalence": {"alike": "group_by_bindings", "spell": "format_namespaces"},
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
     "rules.tenancy.usage": {"is_strange": "counts_unknown_kind"},
+    "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.containers": {
         "DEFAULT_GRACE": "rules.workloads.container_shutdown:DEFAULT_GRACE",

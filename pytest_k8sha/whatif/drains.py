@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import budgets
+from pytest_k8sha.rules.workloads.budget_arithmetic import bound_field
 from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
@@ -120,26 +123,28 @@ class Drain:
 
     def _blocker(self, replica: Replica, node: str, current: Object) -> Blocker:
         budget, *overlapping = self._budgets[replica]
-        name, status, state = subject(budget), current["status"], self._state
+        name, status, state = Subject(budget), current["status"], self._state
+        related = tuple(workload.ref for workload in state.source.inventory.selected_by(budget))
+        blocker = partial(Blocker, name, node, related=related, field=bound_field(budget))
         if overlapping:
             text = f"{name_of(overlapping[0])} selects the same pods, and a pod with two budgets cannot be evicted"
-            return Blocker(name, node, Cause("overlapping-budgets", text))
+            return blocker(Cause("overlapping-budgets", text), field="spec.selector")
         if error := _sync_error(current):
             unless = "" if _sync_error(budget) else "only the copy lacks the owner of the pods"
-            return Blocker(name, node, Cause("budget-not-counted", f"its pods cannot be counted ({error})"), unless)
+            return blocker(Cause("budget-not-counted", f"its pods cannot be counted ({error})"), unless)
         for other in self._selected[name]:
             if other.ready and (cause := state.missing.get(other)):
                 surge = "a node is added first" if other in state.pending and self._scenario.action == "upgrade" else ""
                 text = f"an evicted pod is not replaced, because {cause.text}"
-                return Blocker(name, node, Cause("replacement-not-ready", text), surge, workload=other.workload)
+                return blocker(Cause("replacement-not-ready", text), surge, workload=other.workload)
         counts = f"it requires {status['desiredHealthy']} healthy pods and has {status['currentHealthy']}"
         is_healthy = status["desiredHealthy"] >= status["expectedPods"]
         cause = Cause("eviction-blocked" if is_healthy else "unhealthy-pods", counts)
         if is_healthy and (handling := budgets.drain_handling(state.source.inventory, budget)):
-            return Blocker(name, node, cause, handling, handled=True)
+            return blocker(cause, handling, handled=True)
         owner = owner_of(budget) if state.source.ready[replica.workload] > 1 else {}
         unless = f"the operator of {owner['kind']} {owner['name']} moves the pod first" if owner else ""
-        return Blocker(name, node, cause, unless)
+        return blocker(cause, unless)
 
 
 def _sync_error(budget: Object) -> str:

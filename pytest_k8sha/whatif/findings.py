@@ -6,7 +6,9 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY
 
@@ -16,6 +18,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.outcomes import Effect, Outcome
 
+_CONTROL_PLANE = Subject(ObjectRef.for_name("control plane"))
+_NODE_CAPACITY = Subject(ObjectRef.for_name("node capacity"))
 _SPARE_NODES = "add nodes that the pods can use, spread over the zones"
 _REMEDIES = {
     CAPACITY: f"{_SPARE_NODES}; or lower the requests of pods that use less than they request",
@@ -58,14 +62,17 @@ class _Problem(NamedTuple):
     sentence: str
     rank: float
     """The lowest is the worst."""
+    related: tuple[ObjectRef, ...] = ()
+    field: str = ""
 
 
 def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str], namespaces: Collection[str]) -> None:
     """One finding for each object and cause, which describes its worst scenario. With ``namespaces``, the objects of
-    other namespaces are left out."""
+    other namespaces are left out. A name that is not a `Subject` has no object, and is never left out."""
 
     def is_selected(subject: str) -> bool:
-        return not namespaces or _namespace(subject) in namespaces
+        ref = ref_of(subject)
+        return not namespaces or ref is None or ref.namespace in namespaces
 
     groups: defaultdict[tuple[str, Verdict, str], list[_Problem]] = defaultdict(list)
     effects = [(outcome, e) for outcome in outcomes for e in outcome.effects.values() if is_selected(e.workload)]
@@ -77,15 +84,29 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
             groups[problem[:3]].append(problem)
         for blocker in outcome.blockers:
             if blocker.handled and is_selected(blocker.subject):
-                judge.skip(blocker.subject, f"it refuses an eviction on the copy, but {blocker.condition}")
+                judge.skip(
+                    blocker.subject,
+                    f"it refuses an eviction on the copy, but {blocker.condition}",
+                    related=blocker.related,
+                )
     for (subject, verdict, code), problems in groups.items():
-        sentence = min(problems, key=lambda problem: problem.rank).sentence
-        text = _observation(subject, sentence) + (f" (worst of {len(problems)} scenarios)" if problems[1:] else "")
+        first = min(problems, key=lambda problem: problem.rank)
+        text = _observation(subject, first.sentence) + (
+            f" (worst of {len(problems)} scenarios)" if problems[1:] else ""
+        )
         if verdict is Verdict.FAILED:
-            remedy = _REMEDIES.get(code, _SPARE_NODES)
-            judge.bad(subject, seen=text, code=code, remedy=remedy, namespace=_namespace(subject))
+            remedy, namespace = _REMEDIES.get(code, _SPARE_NODES), _namespace(subject)
+            judge.bad(
+                subject,
+                seen=text,
+                code=code,
+                remedy=remedy,
+                namespace=namespace,
+                related=first.related,
+                field=first.field,
+            )
         else:
-            judge.unsure(subject, text)
+            judge.unsure(subject, text, related=first.related)
     worst = {e.workload: (o, e) for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))}
     for workload in sorted({*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}):
         text = _observation(workload, verdicts.describe(*worst[workload])) if workload in worst else "it loses no pod"
@@ -108,15 +129,15 @@ def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[
     setting = verdicts.setting(outcome.scenario)
     if outcome.control_plane:
         sentence = f"{setting}, the control plane is down: {outcome.control_plane}"
-        yield _Problem("control plane", Verdict.FAILED, "control-plane", sentence, -2)
+        yield _Problem(_CONTROL_PLANE, Verdict.FAILED, "control-plane", sentence, -2)
     if outcome.control_plane_uncertainty:
         sentence = f"{setting}, the control plane may be down: {outcome.control_plane_uncertainty}"
-        yield _Problem("control plane", Verdict.INCONCLUSIVE, "control-plane", sentence, -2)
+        yield _Problem(_CONTROL_PLANE, Verdict.INCONCLUSIVE, "control-plane", sentence, -2)
     for blocker in outcome.blockers:
         if not blocker.handled and is_selected(blocker.subject):
             verdict = Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED
             sentence = verdicts.describe_blocker(outcome.scenario, blocker)
-            yield _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1)
+            yield _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1, blocker.related, blocker.field)
     effects = [effect for effect in outcome.effects.values() if is_selected(effect.workload)]
     for effect in effects:
         if (verdict := verdicts.verdict_of(effect)) is not Verdict.PASSED:
@@ -126,7 +147,7 @@ def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[
     if is_affected and (shortage := outcome.shortage):
         verdict = Verdict.INCONCLUSIVE if shortage.mitigation else Verdict.FAILED
         sentence = f"{setting}, {verdicts.describe_shortage(shortage)}"
-        yield _Problem("node capacity", verdict, "too-few-nodes", sentence, 2 + 1 / shortage.pods)
+        yield _Problem(_NODE_CAPACITY, verdict, "too-few-nodes", sentence, 2 + 1 / shortage.pods)
 
 
 def _scenario_row(outcome: Outcome, problems: Sequence[_Problem]) -> dict[str, Any]:
@@ -150,7 +171,7 @@ def _effect_row(outcome: Outcome, effect: Effect) -> dict[str, Any]:
     return {
         "scenario": outcome.scenario.name,
         "action": outcome.scenario.action,
-        "workload": effect.workload,
+        "workload": str(effect.workload),
         "namespace": _namespace(effect.workload),
         "before": effect.before,
         "lowest": effect.lowest,
@@ -166,4 +187,4 @@ def _observation(subject: str, sentence: str) -> str:
 
 
 def _namespace(subject: str) -> str:
-    return subject.partition(" ")[2].partition("/")[0] if "/" in subject else ""
+    return ref.namespace if (ref := ref_of(subject)) else ""

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.model import ObjectRef
 
 CAPACITY = "insufficient-capacity"
 
@@ -71,6 +74,10 @@ class Blocker:
     """Whether ``condition`` is the documented behaviour of the budget's operator."""
     workload: str = ""
     """The workload whose replacement the budget waits for."""
+    related: tuple[ObjectRef, ...] = ()
+    """The workloads that the budget selects."""
+    field: str = ""
+    """The field of the budget that causes it."""
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,7 @@ from pytest_k8sha.rules.workloads import (
     unmanaged_pods,
 )
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 
@@ -210,11 +211,11 @@ def _inventory(snapshot: ClusterSnapshot) -> Inventory:
 
 def _replicas(inventory: Inventory) -> list[Replica]:
     replicas = {id(pod): Replica(pod, "", {}) for pod in inventory.pods}
-    for name, pods in unmanaged_pods.groups(inventory).items():
+    for owner, pods in unmanaged_pods.by_owner(inventory).items():
         for pod in pods:
-            replicas[id(pod)].workload = "" if unmanaged_pods.runs_to_completion(pod) else name
+            replicas[id(pod)].workload = "" if unmanaged_pods.runs_to_completion(pod) else Subject(owner)
     for workload in inventory.workloads:
-        name, template = str(inventory.indexes.replica_group(workload) or workload), workload.pod
+        name, template = Subject(inventory.indexes.replica_group(workload) or workload), workload.pod
         for pod in inventory.pods_of(workload):
             replicas[id(pod)] = Replica(pod, name, template)
     for replica in replicas.values():

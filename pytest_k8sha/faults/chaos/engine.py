@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -33,6 +34,10 @@ class Target:
     uid: str = ""
     member: int = -1
     """The index of the control plane member, from 0. For other targets, -1."""
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef(self.kind, self.name, self.namespace, "v1" if self.kind in {"Pod", "Node"} else "")
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"

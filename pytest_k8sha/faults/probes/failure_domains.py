@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.model import ZONE
 
@@ -25,6 +26,10 @@ class Place:
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(self.name) if self.zone else ObjectRef("Node", self.name)
 
     @property
     def sort(self) -> str:

@@ -6,10 +6,10 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.objective import Clause
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.transition import ObservedTransition
@@ -30,8 +30,6 @@ class MeasuredDuration:
     figure: str
     goal: float
     measure: str
-    about: object = None
-    """The object of its finding, as for `Judge.bad`."""
 
     @classmethod
     def until(
@@ -39,7 +37,7 @@ class MeasuredDuration:
     ) -> MeasuredDuration:
         """Returns the time from the fault until a transition, which may never have happened."""
         hi = math.inf if moment.hi is None else max(moment.lo, moment.hi)
-        return cls(str(subject), fault, Interval(moment.lo, hi), figure, goal, measure, ref_of(subject))
+        return cls(Subject(subject), fault, Interval(moment.lo, hi), figure, goal, measure)
 
     @property
     def clause(self) -> Clause:
@@ -54,14 +52,12 @@ class MeasuredDuration:
         passes if the upper bound meets it, and is otherwise inconclusive."""
         verdict = self.clause.judge(self.lasted)
         if verdict is Verdict.PASSED:
-            judge.ok(self.subject, seen, about=self.about)
+            judge.ok(self.subject, seen)
         elif verdict is Verdict.FAILED:
-            judge.bad(
-                self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code, about=self.about
-            )
+            judge.bad(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
         else:
             reason = f"{seen}: the objective of {self.goal:g} s lies between the bounds"
-            judge.unsure(self.subject, reason, about=self.about)
+            judge.unsure(self.subject, reason)
         if self.lasted.bounded:
             judge.measure(
                 self.measure, round(self.lasted.hi, 2), "s", round(self.lasted.lo, 2), round(self.lasted.hi, 2)
@@ -71,9 +67,7 @@ class MeasuredDuration:
 
     def missed(self, judge: Judge, *, seen: str, rule: str, remedy: str = "", name: str = "", code: str = "") -> None:
         """Reports a failure before the time limit has passed. ``seen`` says why the objective can no longer be met."""
-        judge.bad(
-            self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code, about=self.about
-        )
+        judge.bad(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
         judge.timelines.append(self._timeline(Verdict.FAILED, seen))
 
     def _timeline(self, verdict: Verdict, description: str) -> dict[str, Any]:
@@ -89,7 +83,7 @@ class MeasuredDuration:
             "verdict": str(verdict),
         }
         return {
-            "subject": self.subject,
+            "subject": str(self.subject),
             "seconds": 1.25 * max(self.goal, lo, hi or 0.0),
             "faults": [{"name": self.fault, "start": 0.0, "end": 0.0, "undone": None}],
             "windows": [window],

@@ -38,7 +38,7 @@ def within(
 ) -> None:
     """Checks a duration against its objective, and records it as a measurement. ``name``, ``code`` and ``about`` are
     as for `Judge.bad`."""
-    judge.measure(subject, value.hi, "s", value.lo, value.hi)
+    judge.measure(str(subject), value.hi, "s", value.lo, value.hi)
     description = f"{value} s, the objective is {most:g} s"
     match verdict(value, most):
         case Verdict.PASSED:

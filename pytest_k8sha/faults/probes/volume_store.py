@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.exec_session import ExecSession
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.writes import Outcome, Record
 from pytest_k8sha.rules.tenancy.escape_pods import RESOURCES
 from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY, cannot_start, ensure_image
@@ -43,8 +43,12 @@ class VolumeStore:
         self._cluster, self._timeout = cluster, timeout
         self._session: ExecSession | None = None
 
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef("StorageClass", self.storage_class, api_version="storage.k8s.io/v1")
+
     def __str__(self) -> str:
-        return f"StorageClass {self.storage_class}"
+        return str(self.ref)
 
     def pods(self) -> list[Object]:
         return self._cluster.resource("v1", "Pod").list(self.namespace, labels=f"{_LABEL}={self.name}")

@@ -17,6 +17,7 @@ from pytest_k8sha.faults.probes.apicalls import filled
 from pytest_k8sha.faults.probes.target import NONCE
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import webhooks
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
 
@@ -138,7 +139,7 @@ def lose_replica(cluster: Cluster, judge: Judge, demand: TrialThreshold, namespa
             )
             if write is not None:
                 target = apirehearse(cluster, write.method, write.path, write.body)
-                probes.append(ServiceProbe(str(hook), hook.service, target, RATE, TIMEOUT))
+                probes.append(ServiceProbe(Subject(hook), hook.service, target, RATE, TIMEOUT))
         if reason:
             judge.unsure(service_hooks[0], reason)
     lose_replicas(cluster, judge, probes, demand, ReplicaFault("webhook", "delete", OBSERVE_SECONDS))

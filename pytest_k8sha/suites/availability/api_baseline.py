@@ -58,5 +58,5 @@ def check_reads_and_writes(
                 what=description,
                 timeout=MAX_SECONDS,
             )
-    reads.judge(judge, f"reads of {cluster.name}")
-    writes.judge(judge, f"writes to {cluster.name}")
+    reads.judge(judge, f"reads of {cluster.name}", about=cluster)
+    writes.judge(judge, f"writes to {cluster.name}", about=cluster)

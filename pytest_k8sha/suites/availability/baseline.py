@@ -78,7 +78,7 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, demand:
     }
     for service in inventory.services:
         if subject(service) not in frontends:
-            judge.skip(subject(service), NOT_PROBED)
+            judge.skip(service, NOT_PROBED)
     with Traffic(cluster, [*frontends.values()], demand) as traffic, suppress(WaitTimeout):  # the samples then show why
         eventually(
             lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),

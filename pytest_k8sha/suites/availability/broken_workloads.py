@@ -15,6 +15,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
 from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, require
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -146,9 +147,9 @@ class BrokenWorkloads:
         cluster.snapshot.forget()
         inventory = settled(cluster, namespaces, ignore={*self._reported[cluster.name], *self._excluded[cluster.name]})
         inventory = replace(inventory, replica_groups=[])
-        unsupported = self._unsupported[cluster.name] = [str(w) for w in inventory.workloads if w.derived]
-        broken = {
-            str(w): failure for w in inventory.scalable if not w.derived and (failure := failure_of(inventory, w))
+        unsupported = self._unsupported[cluster.name] = [Subject(w) for w in inventory.workloads if w.derived]
+        broken: dict[str, Failure] = {
+            Subject(w): failure for w in inventory.scalable if not w.derived and (failure := failure_of(inventory, w))
         }
         self._excluded[cluster.name] = broken
         return without(inventory, {*broken, *unsupported})

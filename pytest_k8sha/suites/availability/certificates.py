@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import Listener
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.rules.catalogue import check
 
@@ -109,7 +110,11 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
         certificate = answer.certificate
         if certificate is None:
             report = judge.skip if answer.listener.component == KUBELET else judge.unsure
-            report(name, f"no handshake from this machine: {answer.problem}")
+            report(
+                name,
+                f"no handshake from this machine: {answer.problem}",
+                about=ObjectRef.for_name(str(answer.listener)),
+            )
             continue
         valid, validity = lasting(certificate, moment, minimum)
         judge.that(
@@ -121,6 +126,7 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
             "rotateCertificates and serverTLSBootstrap), and set an alert before it expires",
             name=str(answer.listener),
             code=validity_code(certificate, moment),
+            about=ObjectRef.for_name(str(answer.listener)),
         )
     ends = [answer.certificate.ends for answer in answers if answer.certificate]
     if ends:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, node_fault, pod_fault
 from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
 from pytest_k8sha.faults.probes.availability import availability
@@ -65,7 +66,11 @@ class NameServer:
 
     @property
     def subject(self) -> str:
-        return f"Service {NAMESPACE}/{self.service['metadata']['name']}"
+        return str(self.ref)
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef("Service", self.service["metadata"]["name"], NAMESPACE)
 
 
 def find(cluster: Cluster) -> NameServer:
@@ -101,7 +106,7 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     placement = f"{len(server.ready)} ready pods on {', '.join(pod_nodes) or 'no node'}"
     judge.that(
         len(server.ready) >= 2,
-        server.subject,
+        server.ref,
         seen=placement,
         rule="the cluster DNS has at least two ready pods",
         remedy="kubectl -n kube-system scale deployment coredns --replicas=2",
@@ -120,10 +125,11 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
         name=server.subject,
         code=f"too-few-nodes:{len(pod_nodes)}",
         fix=_fix(cluster, server, "node") if len(pod_nodes) == 1 else None,
+        about=server,
     )
     pod_zones = {zones[n] for n in pod_nodes if zones.get(n)}
     if len({z for z in zones.values() if z}) < 2:
-        judge.skip(f"{server.subject} over zones", "the nodes are in fewer than two zones")
+        judge.skip(f"{server.subject} over zones", "the nodes are in fewer than two zones", about=server)
     else:
         judge.that(
             len(pod_zones) >= 2,
@@ -133,6 +139,7 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
             name=server.subject,
             code=f"too-few-zones:{len(pod_zones)}",
             fix=_fix(cluster, server, "zone") if len(pod_zones) == 1 else None,
+            about=server,
         )
 
 
@@ -210,7 +217,7 @@ def lose_pod(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
     ):
         live.hold(experiment.order.spec.hold)
         probe.halt()  # waiting for the new pod would only dilute the error rate
-    probe.judge(judge, server.subject)
+    probe.judge(judge, server.ref)
 
 
 @check(
@@ -254,4 +261,4 @@ def lose_node(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
         measurement.mark(Fault(f"{lost} is lost", *experiment.report.injected))
         measurement.await_recovery(RECOVERY_TIMEOUT)
         probe.halt()  # errors while the node returns are not part of the loss
-    probe.judge(judge, f"{server.subject} without {lost}", name=server.subject)
+    probe.judge(judge, f"{server.subject} without {lost}", name=server.subject, about=server)

@@ -7,11 +7,12 @@ writes; both use the cluster's stable address, as clients do.
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, RequestError, WaitTimeout
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.faults.chaos.spec import text_of
@@ -23,6 +24,7 @@ from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.writes import Outcome
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability import etcd as members
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT, LossMeasurement
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
 QUORUM_LOSS_SECONDS = 3.0
 """Seconds for which the quorum stays lost. No write may be acknowledged in that time."""
 
+_ETCD = ObjectRef.for_name("etcd")
 LATENCY = 0.05
 """One-way delay in seconds between members on a slow network: a round trip of 100 ms, as between regions."""
 
@@ -57,7 +60,9 @@ def api_servers(bench: LossMeasurement) -> None:
     count = len(control_plane.endpoints(bench.cluster))
     if count < 2:
         bench.judge.bad(
-            "kube-apiserver", seen=f"{count} running: losing it takes the API down", code=f"too-few-api-servers:{count}"
+            ObjectRef.for_name("kube-apiserver"),
+            seen=f"{count} running: losing it takes the API down",
+            code=f"too-few-api-servers:{count}",
         )
         return
     can_cut_links = "faults:links" in bench.cluster.capabilities.known
@@ -134,6 +139,7 @@ def cut_off(bench: LossMeasurement) -> None:
                     rule="an isolated member acknowledges no write",
                     name=str(target),
                     code="write-without-quorum",
+                    about=target,
                 )
     judge.ok("etcd, together again", experiment.report.phase("steady after").said)
 
@@ -202,11 +208,11 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
                 )
             except WaitTimeout as error:
                 first = []
-                judge.bad(f"writes, after {fault}", seen=str(error), name=name, code="writes-not-resumed")
+                judge.bad(f"writes, after {fault}", seen=str(error), name=name, code="writes-not-resumed", about=_ETCD)
     if first:
         seconds = min(a.settled or 0.0 for a in first) - restarted_at
         MeasuredDuration(
-            f"writes, after {fault}",
+            Subject(f"writes, after {fault}", _ETCD),
             fault if action == "restart" else f"{fault}, and one comes back",
             Interval.exactly(seconds),
             "quorum",
@@ -228,7 +234,7 @@ def _judge_no_acknowledgement(
     """Checks that no write sent without a quorum was acknowledged before the quorum returned."""
     attempted = [a for a in list(ledger.attempts.values()) if quorum_lost_at < a.invoked < restarted_at]
     if not attempted:
-        judge.unsure(f"writes while {fault}", "none was sent, so none could be acknowledged")
+        judge.unsure(f"writes while {fault}", "none was sent, so none could be acknowledged", about=_ETCD)
         return
     acknowledged = [a for a in attempted if _ok_before(a, restarted_at)]
     judge.that(
@@ -238,6 +244,7 @@ def _judge_no_acknowledgement(
         rule="no write is acknowledged without a quorum",
         name=name,
         code="write-without-quorum",
+        about=_ETCD,
     )
 
 
@@ -278,7 +285,7 @@ def election(bench: LossMeasurement) -> None:
         observation = f"{target} was killed; a majority knew the new leader after {lo:.2f} to {hi:.2f} s"
     fault = f"the leader of etcd is killed, {2000 * LATENCY:.0f} ms between members"
     duration = Interval(lo, math.inf if hi is None else max(lo, hi))
-    MeasuredDuration("etcd", fault, duration, "election", goal, "etcd without a leader").judge(
+    MeasuredDuration(Subject(_ETCD), fault, duration, "election", goal, "etcd without a leader").judge(
         judge,
         seen=observation,
         rule=f"etcd has a leader again within {goal:g} s, with a round trip of {2000 * LATENCY:.0f} ms between members",
@@ -312,13 +319,7 @@ def _can_lose_member(measurement: LossMeasurement) -> bool:
     voters = len({m.id for report in reports for m in report.members if not m.learner})
     if voters >= members.MIN_VOTERS:
         return True
-    measurement.judge.bad(
-        quorum.subject,
-        seen=f"{quorum.seen}: no member was stopped",
-        rule=quorum.rule,
-        remedy=quorum.remedy,
-        code=quorum.code,
-    )
+    measurement.judge.add([replace(quorum, seen=f"{quorum.seen}: no member was stopped")])
     return False
 
 

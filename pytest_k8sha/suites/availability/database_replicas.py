@@ -20,6 +20,7 @@ from pytest_k8sha.faults.chaos.faults import pod_fault_spec
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
 
 if TYPE_CHECKING:
@@ -102,7 +103,7 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
     """Sends no write to a replica that says it would accept one, because that would make it diverge."""
     statuses, errors = database.statuses()
     for member, error in errors.items():
-        judge.unsure(f"{database}: {member}", error)
+        judge.unsure(Subject(f"{database}: {member}", database), error)
     replicas = {member: status for member, status in statuses.items() if not status.primary}
     if not statuses and not errors:
         raise Inconclusive("no pod runs its server")
@@ -113,7 +114,7 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
     table = nonce("k8sha").replace("-", "_")
     with database.temporary_tables([table]):
         for member, status in replicas.items():
-            subject, problem = f"{database}: {member}", status.writable_replica
+            subject, problem = Subject(f"{database}: {member}", database), status.writable_replica
             if member in database.delayed and not problem:
                 judge.skip(subject, "it is delayed on purpose, so it does not have the test table yet")
                 continue
@@ -158,7 +159,7 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
     if not services:
         judge.skip(database, "no Service leads to its port")
     for service in services:
-        subject = f"{database}: Service {service.name}"
+        subject = Subject(f"{database}: Service {service.name}", database)
         if not service.role:
             judge.skip(subject, "its selector, labels and name do not say whether it is for writes or for reads")
         elif unknown := set(service.endpoints) & set(errors):

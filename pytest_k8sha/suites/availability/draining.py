@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import canary, failure_domains
@@ -96,11 +97,13 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
         try:
             canary_node = canary.placed(cluster, namespace, "during", near=node)
         except WaitTimeout as error:
-            judge.unsure(f"Node {node}", f"while it was cordoned a new pod was not scheduled: {canary.trouble(error)}")
+            judge.unsure(
+                ObjectRef("Node", node), f"while it was cordoned a new pod was not scheduled: {canary.trouble(error)}"
+            )
             return
     judge.that(
         canary_node != node,
-        f"Node {node}",
+        ObjectRef("Node", node),
         seen=f"while it was cordoned, a new pod that prefers it was placed on {canary_node}",
         remedy="find what adds a toleration of node.kubernetes.io/unschedulable to pods, or bypasses the scheduler",
         code="pod-on-cordoned-node",

@@ -9,11 +9,13 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.faults.probes.control_plane import Endpoint
     from pytest_k8sha.rules.judge import Judge
 
 ENCRYPTED = b"k8s:enc:"
@@ -62,12 +64,12 @@ def encryption(cluster: Cluster, judge: Judge, namespace: str) -> None:
             judge.unsure(endpoint, f"could not create a Secret through it: {error}")
             continue
         if judge.control(stored, f"the Secret is read back by {endpoint}"):
-            _judge_raw(cluster, judge, str(endpoint), f"{PREFIX}/secrets/{namespace}/{name}", secret)
+            _judge_raw(cluster, judge, endpoint, f"{PREFIX}/secrets/{namespace}/{name}", secret)
 
 
-def _judge_raw(cluster: Cluster, judge: Judge, server: str, key: str, secret: str) -> None:
+def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secret: str) -> None:
     for member in range(len(cluster.etcd)):
-        subject = f"a Secret in etcd member {member}, made by {server}"
+        subject = Subject(f"a Secret in etcd member {member}, made by {server}", server)
         try:
             raw = eventually(
                 lambda member=member: cluster.etcd.value(member, key),  # type: ignore[misc]
@@ -121,7 +123,7 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
     if not logs:
         raise Inconclusive("the provider names no audit log")
     offsets = {path: path.stat().st_size if path.exists() else 0 for path in logs.values()}
-    sent: dict[str, str] = {}
+    sent: dict[str, Endpoint] = {}
     for endpoint in control_plane.endpoints(cluster):
         name = nonce("k8sha-canary")
         client = cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME)
@@ -129,7 +131,7 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
             client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")
         except ApiError as error:
             if judge.control(error.status == 404, f"{endpoint} answers a request for a missing object with 404"):
-                sent[name] = str(endpoint)
+                sent[name] = endpoint
 
     def missing() -> list[str]:
         text = "".join(_read_from(path, start) for path, start in offsets.items())
@@ -151,6 +153,7 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
             "check apiserver_audit_event_total and apiserver_audit_error_total",
             name=str(server),
             code="request-not-audited",
+            about=server,
         )
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -65,7 +66,7 @@ def judge_voters(looks: list[Look]) -> Iterator[Finding]:
     even = len(voters) % 2 == 0
     yield Finding.that(
         len(voters) >= MIN_VOTERS and not even,
-        "etcd",
+        ObjectRef.for_name("etcd"),
         f"{summary}; {tolerated} may be lost" + (", the same as with one member fewer" if even else ""),
         rule=f"{MIN_VOTERS} voting members or more, an odd number, so that one may be lost",
         remedy=(

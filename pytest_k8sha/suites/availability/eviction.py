@@ -116,7 +116,7 @@ def _check_workload(
             if error.status == 429 and is_by_budget(error) and any(handling) and _all_ready(inventory, workload):
                 handled = f"its budget blocks the eviction of {name}; {max(handling)}"
                 continue
-            if not _report_blocked(judge, workload, pod, error):
+            if not _report_blocked(judge, workload, pod, error, inventory.budgets_of_pod(pod)):
                 judge.unsure(workload, f"the eviction of {name} was neither allowed nor blocked: {error}")
             return True
         except RequestError as error:
@@ -134,7 +134,7 @@ def _all_ready(inventory: Inventory, workload: Workload) -> bool:
     return sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
 
 
-def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiError) -> bool:
+def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]) -> bool:
     name = pod["metadata"]["name"]
     if error.status == 429 and not is_by_budget(error):
         return False  # the API server is throttling requests, which is unrelated to the budget
@@ -145,6 +145,7 @@ def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiErr
             seen=f"the eviction of {name} is blocked (429): {error.why}{broken}",
             rule=_RULE,
             remedy=_remedy(workload),
+            related=selecting,
             code="blocks-eviction",
         )
         return True
@@ -154,6 +155,7 @@ def _report_blocked(judge: Judge, workload: Workload, pod: Object, error: ApiErr
             seen=f"the eviction of {name} is answered with 500: {error.message}",
             rule=_RULE,
             remedy="only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint",
+            related=selecting,
             code="overlapping-budgets",
         )
         return True

@@ -15,6 +15,7 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads import route_apis
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
 from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
 
@@ -99,13 +100,13 @@ def served_ingresses(
     for ingress in inventory.ingresses:
         kind = class_of(ingress, kinds)
         if kind is None:
-            judge.unsure(subject(ingress), "its IngressClass does not exist, so its controller is unknown")
+            judge.unsure(ingress, "its IngressClass does not exist, so its controller is unknown")
             continue
         service = controller(services, ingress, kind, more)
         if service is None:
             name = kind["metadata"]["name"]
             judge.unsure(
-                subject(ingress),
+                ingress,
                 f"the controller of class {name} was not found: name its Service in the annotation {SERVICE} of the "
                 "IngressClass",
             )
@@ -113,7 +114,7 @@ def served_ingresses(
         try:
             reachable.append(ServedIngress(ingress, service, _target(cluster, inventory, ingress, service)))
         except Inconclusive as error:
-            judge.unsure(subject(ingress), error.problem)
+            judge.unsure(ingress, error.problem)
     return reachable
 
 
@@ -152,7 +153,7 @@ def lose_replica(
     if not inventory.ingresses:
         raise NotEvaluated("there is no Ingress")
     observed = [
-        ServiceProbe(subject(served.ingress), served.service, served.target, RATE, TIMEOUT)
+        ServiceProbe(Subject(served.ingress), served.service, served.target, RATE, TIMEOUT)
         for served in served_ingresses(cluster, judge, inventory, more)
     ]
     lose_replicas(cluster, judge, observed, demand, ReplicaFault("ingress", "kill"))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
@@ -21,6 +21,7 @@ from pytest_k8sha.faults.probes.leader_leases import judge_leaders
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import node_roles
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -92,14 +93,14 @@ def candidates(
         running = faults.running(name)
         if lease is None or not holder:
             judge.bad(
-                name,
+                ObjectRef.for_name(name),
                 seen=f"{len(running)} running, but no Lease kube-system/{name} names a leader",
                 remedy=f"start {name} with --leader-elect=true on each member",
                 code="no-leader-lease",
             )
         elif len(running) < 2:
             judge.bad(
-                name,
+                ObjectRef.for_name(name),
                 seen=f"{len(running)} running: no other instance could take over from {holder}",
                 remedy=f"run {name} on three members",
                 code="single-instance",
@@ -140,7 +141,7 @@ def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
         values = [flag.partition("=")[2].lower() for flag in flags if flag.partition("=")[0] == "--leader-elect"]
         if component in control_plane.LEADERS and values and values[-1] in {"false", "f", "0"}:
             judge.bad(
-                f"Pod kube-system/{pod['metadata']['name']}",
+                ObjectRef("Pod", pod["metadata"]["name"], "kube-system"),
                 seen=f"it runs with --leader-elect={values[-1]}, so it is active even if another {component} leads",
                 remedy=f"start {component} with --leader-elect=true on each member",
                 code="leader-election-disabled",
@@ -276,6 +277,7 @@ def _judge_return(cluster: Cluster, judge: Judge, leader: LeaderChange, process:
         remedy=f"see the log of {leader.name}: it must exit when it loses its Lease (--leader-elect-renew-deadline)",
         name=leader.name,
         code="old-leader-still-active",
+        about=ObjectRef.for_name(leader.name),
     )
 
 
@@ -351,7 +353,12 @@ def _judge(judge: Judge, leader: LeaderChange) -> None:
     duration = Interval(leader.lo, max(leader.lo, leader.hi) if leader.after else math.inf)
     measure = f"{leader.name} {fault}, and replaced after"
     MeasuredDuration(
-        leader.name, f"the leading {leader.name} is {fault}", duration, "takeover", leader.allowed, measure
+        Subject(ObjectRef.for_name(leader.name)),
+        f"the leading {leader.name} is {fault}",
+        duration,
+        "takeover",
+        leader.allowed,
+        measure,
     ).judge(
         judge,
         seen=observation,
@@ -370,6 +377,7 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
             seen=canary.trouble(error),
             rule="after the change of leaders a new Deployment gets its pod",
             remedy="read the logs of the new leaders: they hold their Leases but do no work",
+            about=ObjectRef.for_name("Deployment"),
             name="Deployment",
             code="pod-not-scheduled",
         )

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.spec import order
@@ -18,6 +19,7 @@ from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.objective import pace
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -74,21 +76,22 @@ class LossMeasurement:
             except K8shaError as error:
                 deferred_error = error
             measurement.await_recovery(60.0)
-        probe.judge(self.judge, subject, name=name)
+        probe.judge(self.judge, subject, name=name, about=ObjectRef.for_name(name or subject))
         self.compare(ledger, store, subject, name)
         if deferred_error is not None:
             raise deferred_error
 
     def compare(self, ledger: Ledger, store: ConfigMapStore, subject: str, name: str = "") -> None:
         """Checks that every acknowledged write is still stored."""
+        writes = Subject(f"acknowledged writes: {subject}", ObjectRef.for_name(name or subject))
         try:
             loss = compare(ledger, read_back(store))
         except K8shaError as error:
-            self.judge.unsure(f"acknowledged writes: {subject}", str(error))
+            self.judge.unsure(writes, str(error))
             return
         self.judge.that(
             loss.clean,
-            f"acknowledged writes: {subject}",
+            writes,
             seen=str(loss),
             rule="every acknowledged write is still stored, exactly once and unchanged",
             remedy="make sure that etcd syncs to disk (no --unsafe-no-fsync); never start a member from an old disk",
@@ -117,9 +120,8 @@ class LossMeasurement:
         """Reports a service that still fails requests after the time limit. If every other request succeeds, no single
         outage is long, so the longest outage does not reveal the problem."""
         seconds = self.goals[goal]
-        MeasuredDuration(
-            f"steady answers after {fault.name}", fault.name, outage.recovery_of(fault), goal, seconds, "steady again"
-        ).judge(
+        subject = Subject(f"steady answers after {fault.name}", ObjectRef.for_name(fault.name))
+        MeasuredDuration(subject, fault.name, outage.recovery_of(fault), goal, seconds, "steady again").judge(
             self.judge,
             name=fault.name,
             seen=observation,

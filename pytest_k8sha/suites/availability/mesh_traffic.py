@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
 from pytest_k8sha.faults.meshes.callers import summary
@@ -17,6 +18,7 @@ from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
 
 if TYPE_CHECKING:
@@ -64,14 +66,10 @@ def weights_trial(testbed: Testbed, judge: Judge) -> None:
             return
         testbed.configure(drained)
         replies = settle(lambda: caller.send(BATCH), lambda batch: served_by(batch, first), testbed.limit)
-        if _all_served(judge, f"{mesh.name}: weights 100 and 0", replies):
-            judge.that(
-                served_by(replies, first),
-                f"{mesh.name}: weights 100 and 0",
-                seen=summary(replies),
-                name=mesh.name,
-                code="weight-zero-ignored",
-            )
+        subject = Subject(f"{mesh.name}: weights 100 and 0", ObjectRef.for_name(mesh.name))
+        if _all_served(judge, subject, replies):
+            is_drained = served_by(replies, first)
+            judge.that(is_drained, subject, seen=summary(replies), name=mesh.name, code="weight-zero-ignored")
         testbed.configure(weighted)
         servers = [*map(testbed.server, WEIGHTS)]
         settle(lambda: caller.send(BATCH), lambda batch: served_by(batch, servers), testbed.limit)
@@ -80,7 +78,7 @@ def weights_trial(testbed: Testbed, judge: Judge) -> None:
 
 def judge_share(judge: Judge, mesh: str, replies: Sequence[Reply], server: str) -> None:
     """Compares the share of the server of version ``a`` with its weight."""
-    subject = f"{mesh}: weights {WEIGHTS['a']} and {WEIGHTS['b']}"
+    subject = Subject(f"{mesh}: weights {WEIGHTS['a']} and {WEIGHTS['b']}", ObjectRef.for_name(mesh))
     if not _all_served(judge, subject, replies):
         return
     count, total = sum(reply.server == server for reply in replies), len(replies)
@@ -150,4 +148,5 @@ def judge_outage(judge: Judge, mesh: str, caller: str, replies: Sequence[Reply],
         f"{mesh}: {caller}",
         seen=f"{observation}: {summary(failed)}" if failed else observation,
         code="needs-control-plane",
+        about=ObjectRef.for_name(mesh),
     )

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
 from pytest_k8sha.rules.catalogue import check
@@ -22,6 +22,7 @@ from pytest_k8sha.rules.workloads.network_components import (
     replicas_of,
     served,
 )
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 
 if TYPE_CHECKING:
@@ -67,12 +68,14 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
             _require_ready(replicas)
             if len(replicas.pods) == 1:
                 observation = "it has one replica, so none can take over; it was not stopped"
-                judge.bad(replicas, seen=observation, remedy=replicas.component.scale_remedy, code="one-replica")
+                judge.bad(
+                    _subject(replicas), seen=observation, remedy=replicas.component.scale_remedy, code="one-replica"
+                )
                 continue
             with ClusterLock(cluster, "network", RESTART_TIMEOUT), _network(cluster, judge, namespace) as network:
                 _run(network, judge, replicas, limit)
         except K8shaError as error:
-            judge.unsure(replicas, str(error))
+            judge.unsure(_subject(replicas), str(error))
 
 
 def _installed(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[Replicas]:
@@ -117,6 +120,10 @@ def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limi
             return
 
 
+def _subject(replicas: Replicas, aspect: str = "") -> Subject:
+    return Subject(f"{replicas}: {aspect}" if aspect else replicas, ObjectRef.for_name(str(replicas)))
+
+
 def _victims(cluster: Cluster, judge: Judge, replicas: Replicas) -> Sequence[Object]:
     """Returns the leader. Without one, each agent depends on any one of the replicas, so they are stopped in turn."""
     if (find_leader := replicas.component.leader) is None:
@@ -134,7 +141,7 @@ def _judge_takeover(
     """Returns whether another replica became the leader in time, if the component has one."""
     if (find_leader := replicas.component.leader) is None:
         return True
-    subject, deadline = f"{replicas}: another replica takes over", clock.Deadline(limit)
+    subject, deadline = _subject(replicas, "another replica takes over"), clock.Deadline(limit)
     while not (leader := find_leader(cluster, replicas.pods)) or name_of(leader) == name_of(victim):
         if deadline.passed:
             observation = f"no other replica became the leader within {limit:g} s after {name_of(victim)} was stopped"
@@ -142,7 +149,7 @@ def _judge_takeover(
             return False
         clock.pause(0.5)
     seconds = clock.now() - start
-    judge.measure(subject, seconds, "s")
+    judge.measure(str(subject), seconds, "s")
     judge.ok(subject, f"{name_of(leader)} was the leader {seconds:.1f} s after the request to stop {name_of(victim)}")
     return True
 
@@ -157,7 +164,7 @@ def judge_steps(
 ) -> None:
     """A step that is too slow even without a fault says nothing about the loss."""
     for step in steps:
-        subject, usual = f"{replicas}: {step.name}", baseline[step.name].seconds
+        subject, usual = _subject(replicas, step.name), baseline[step.name].seconds
         if not step.problem:
             judge.measure(f"{subject}, without {victim}", step.seconds, "s")
             judge.ok(subject, f"within {step.seconds:.1f} s while {victim} was stopped, and {usual:.1f} s before")
@@ -175,7 +182,7 @@ def _has_restarted(cluster: Cluster, judge: Judge, replicas: Replicas, victim: O
         helper_pods.wait_for(cluster, [victim], what="the replica is ready", timeout=RESTART_TIMEOUT, until=is_serving)
     except WaitTimeout as error:
         remedy = f"read the log of pod {replicas.namespace}/{name_of(victim)}"
-        judge.bad(f"{replicas}: restart", seen=str(error), remedy=remedy, code="not-restarted")
+        judge.bad(_subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted")
         return False
     return True
 
@@ -202,7 +209,7 @@ def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
             with ClusterLock(cluster, "network", RESTART_TIMEOUT):
                 _lose_relay(cluster, judge, replicas, limit)
         except K8shaError as error:
-            judge.unsure(replicas, str(error))
+            judge.unsure(_subject(replicas), str(error))
 
 
 def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float) -> None:
@@ -216,7 +223,7 @@ def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float
         missing = sorted(node for node, connected in peers.items() if not connected)
         observation = f"{name_of(pod)} is connected to {len(peers) - len(missing)} of {len(peers)} nodes"
         observation += f" after {limit:g} s, and not to {', '.join(missing[:5])}" if missing else ""
-        return judge.that(not missing, f"{replicas}: {when}", seen=observation, remedy=relay.loss_remedy, code=code)
+        return judge.that(not missing, _subject(replicas, when), seen=observation, remedy=relay.loss_remedy, code=code)
 
     if not all(judge_peers(pod, "before the fault", "peers-missing") for pod in replicas.pods):
         return

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, replicas_of, served
 from pytest_k8sha.rules.workloads.results import require
@@ -50,4 +51,5 @@ def evaluate(replicas: Replicas, nodes: int) -> Finding:
         code, observation = "few-replicas", f"it has {total} of at least {component.min_replicas} replicas"
     elif ready > 1 and len(used) == 1:
         code, observation = "replicas-share-node", f"all {ready} ready replicas are on {used[0]}"
-    return Finding.that(not code, replicas, observation, remedy=remedy, code=code, namespace=replicas.namespace)
+    subject = ObjectRef.for_name(str(replicas))
+    return Finding.that(not code, subject, observation, remedy=remedy, code=code, namespace=replicas.namespace)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
 from pytest_k8sha.faults.probes.availability import availability
@@ -29,6 +29,7 @@ from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -165,7 +166,9 @@ def _cross_node_probes(
                     continue
             except (ApiError, Inconclusive, NotEvaluated) as error:
                 problem = str(error)
-            judge.unsure(subject, f"they failed before the agents were disrupted: {problem}")
+            judge.unsure(
+                subject, f"they failed before the agents were disrupted: {problem}", about=ObjectRef("Node", node)
+            )
         yield probes
 
 
@@ -218,11 +221,14 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, dema
                 break
         removed_at = _allow_ingress(cluster, namespace, denied, denied_probe)
     judge.table("agents that were taken away", rows)
-    new.judge(judge, f"new connections to node {name}", name=f"Node {name}")
-    keep_alive.judge(judge, f"a connection to node {name} that was there", name=f"Node {name} (keep-alive)")
+    ref = ObjectRef("Node", name)
+    new.judge(judge, f"new connections to node {name}", name=str(ref), about=ref)
+    keep_alive.judge(judge, f"a connection to node {name} that was there", name=f"{ref} (keep-alive)", about=ref)
     for subject, probe in cross_node.items():
-        probe.judge(judge, subject)
-    _judge_policy(judge, f"a NetworkPolicy on node {name}", denied_probe, enforced_at, removed_at, name=f"Node {name}")
+        probe.judge(judge, subject, about=ref)
+    _judge_policy(
+        judge, Subject(f"a NetworkPolicy on node {name}", ref), denied_probe, enforced_at, removed_at, name=str(ref)
+    )
 
 
 def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:
@@ -296,6 +302,7 @@ def _disrupt_agents(
                 remedy="see the events and the log of the DaemonSet's pod on that node",
                 name=f"Node {node}",
                 code="network-agents-not-ready",
+                about=ObjectRef("Node", node),
             )
         live.hold(OBSERVE_SECONDS)
     return live.report

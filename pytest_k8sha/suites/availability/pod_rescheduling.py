@@ -20,6 +20,7 @@ from pytest_k8sha.faults.probes.failure_domains import stands_on
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import UNREACHABLE, ObservedTransition, toleration
 from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Mapping
@@ -85,7 +86,7 @@ def watched(inventory: Inventory, nodes: Container[str]) -> list[AffectedWorkloa
     for workload in inventory.scalable:
         pods = [p for p in inventory.pods_of(workload) if stands_on(p, nodes) and is_ready(p)]
         if pods:
-            affected.append(_affected(str(workload), workload, pods, workload.replicas))
+            affected.append(_affected(Subject(workload), workload, pods, workload.replicas))
     return affected
 
 
@@ -190,12 +191,12 @@ def _await_replicas(cluster: Cluster, inventory: Inventory, lost: list[Workload]
 
 def incomplete_workloads(inventory: Inventory, nodes: Container[str]) -> dict[str, str]:
     """Returns the workloads with pods on these nodes that have fewer ready pods than replicas, with their counts."""
-    incomplete = {}
+    incomplete: dict[str, str] = {}
     for workload in inventory.scalable:
         pods = inventory.pods_of(workload)
         ready = sum(is_ready(pod) for pod in pods)
         if ready < workload.replicas and any(stands_on(pod, nodes) for pod in pods):
-            incomplete[str(workload)] = f"{ready} of {workload.replicas} pods were ready"
+            incomplete[Subject(workload)] = f"{ready} of {workload.replicas} pods were ready"
     return incomplete
 
 

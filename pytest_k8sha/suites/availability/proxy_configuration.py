@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.errors import SystemAbsent
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.lint import skipped, text_files
-from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
@@ -39,9 +39,9 @@ def judge_files(
         if config_map := cluster.resource("v1", "ConfigMap").find(name, namespace):
             by_namespace.setdefault(namespace, {})[name] = config_map
             for key in text_files.templates_in(config_map, text_format):
-                judge.skip(subject(config_map), f"{key} is a template")
+                judge.skip(config_map, f"{key} is a template")
         else:
-            judge.skip(f"ConfigMap {namespace}/{name}", "a workload mounts it, but it does not exist")
+            judge.skip(ObjectRef("ConfigMap", name, namespace), "a workload mounts it, but it does not exist")
     for config_maps in by_namespace.values():
         checked, mistakes = text_files.lint_config_maps(config_maps.values(), [text_format])
         names, by_name = {name_of(obj) for obj in checked}, dict[str, list["Mistake"]]()
@@ -53,11 +53,11 @@ def judge_files(
             reasons = "; ".join(f"{key}: {reason}" for key, reason in unchecked.items() if reason != skipped.TEMPLATE)
             if not errors and (name not in names or skipped.PREPROCESSED in unchecked.values()):
                 if reasons:
-                    judge.unsure(subject(config_map), f"its file was not checked ({reasons})")
+                    judge.unsure(config_map, f"its file was not checked ({reasons})")
                 continue
             judge.that(
                 not errors,
-                subject(config_map),
+                config_map,
                 seen="; ".join(f"{m.location.path[-1]}: {m.message}" for m in errors) or "no rule found an error",
                 remedy="; ".join(dict.fromkeys(mistake.remedy for mistake in errors)),
                 code=code_of("misconfigured", (mistake.code for mistake in errors)),

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif import findings, scenarios
@@ -61,7 +62,9 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
     _judge(judge, sweep, zones, namespaces)
     for node in sorted(sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))):
-        judge.skip(f"Node {node}", "it runs the control plane but has no zone label, so it is assumed to stay up")
+        judge.skip(
+            ObjectRef("Node", node), "it runs the control plane but has no zone label, so it is assumed to stay up"
+        )
 
 
 @_check(
@@ -111,7 +114,7 @@ def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces:
     for workload in sorted({replica.workload for replica in replicas if replica.workload} - source.ready.keys()):
         judge.skip(workload, "it has no ready pod before any fault")
     for namespace, reason in sorted({(r.namespace, r.skip_reason) for r in replicas if r.skip_reason}):
-        judge.skip(f"some pods in namespace {namespace}", reason)
+        judge.skip(f"some pods in namespace {namespace}", reason, about=ObjectRef.for_namespace(namespace))
     if not source.control_plane.nodes and any(scenario.action == "lose" for scenario in selected):
         judge.skip("control plane", "it runs on no node of the cluster, and is assumed to stay up")
     for gap in gaps(source.snapshot):

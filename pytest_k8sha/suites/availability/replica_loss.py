@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
@@ -154,7 +155,8 @@ def _lose(
             probe.judge(
                 judge,
                 f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}",
-                name=sequence.asked.subject,
+                name=str(sequence.asked.subject),
+                about=ref_of(sequence.asked.subject),
             )
         else:
             judge.unsure(sequence.asked.subject, f"the pod of {subject(sequence.asked.service)} was already gone")

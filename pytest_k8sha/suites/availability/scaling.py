@@ -17,7 +17,8 @@ from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import scale_down, service_frontends
-from pytest_k8sha.rules.workloads.model import age, subject
+from pytest_k8sha.rules.workloads.model import age
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -177,18 +178,18 @@ def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
         workload = inventory.indexes.by_name.get(f"{target['kind']} {meta['namespace']}/{target['name']}")
         frontend = next(iter(service_frontends.of(inventory, workload)), None) if workload else None
         if not _targets(scaler):
-            judge.skip(subject(scaler), "it does not scale on CPU utilization, so requests cannot trigger it")
+            judge.skip(scaler, "it does not scale on CPU utilization, so requests cannot trigger it")
         elif workload is not None and not workload.replicas:
-            judge.skip(subject(scaler), "its target is scaled to 0")
+            judge.skip(scaler, "its target is scaled to 0")
         elif workload is None or frontend is None:
-            judge.unsure(subject(scaler), "no Service routes to its workload, so it cannot be put under load")
+            judge.unsure(scaler, "no Service routes to its workload, so it cannot be put under load")
         else:
             yield Scaled(scaler, workload, frontend)
 
 
 def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
     autoscaler.before = autoscaler.replicas
-    name = subject(autoscaler.scaler)
+    name = Subject(autoscaler.scaler)
     if autoscaler.inactive:
         judge.bad(
             name,
@@ -230,7 +231,7 @@ def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *,
 
 
 def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
-    name, load = subject(autoscaler.scaler), f"{autoscaler.front.load:g} requests per second"
+    name, load = Subject(autoscaler.scaler), f"{autoscaler.front.load:g} requests per second"
     rule = f"load adds replicas within {threshold.within:g} s ({threshold.source}), and they are removed when it ends"
     if autoscaler.risen.hi is None and autoscaler.load <= 1.1:
         observation = f"{load} were {100 * autoscaler.load:.0f} % of its target"

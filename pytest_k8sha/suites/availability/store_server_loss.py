@@ -21,6 +21,7 @@ from pytest_k8sha.faults.probes.ledger_reader import LedgerReader
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.writer import Writer
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -91,7 +92,7 @@ class ServerLossTrial:
                         break
             if len(lost) == 1:
                 reason = "one lost server already stops requests" if victims[1:] else "it has too few servers"
-                self._judge.skip(f"{self._store}: {PHASES[1]}", reason)
+                self._judge.skip(Subject(f"{self._store}: {PHASES[1]}", self._store), reason)
             helper_pods.wait_for(cluster, lost, what="the servers are ready again", timeout=RESTART_TIMEOUT)
             self._judge_restart()
         for operation, samples in self._samples.items():
@@ -113,7 +114,7 @@ class ServerLossTrial:
         self._await(fault, [operation for operation, (has_quorum, _) in margins.items() if has_quorum])
         stopped_pods = f"{' and '.join(lost)} {'were' if lost[1:] else 'was'} stopped"
         for operation, (has_quorum, figures) in margins.items():
-            subject = f"{self._store}: {operation}, {phase}"
+            subject = Subject(f"{self._store}: {operation}, {phase}", self._store)
             observation = f"{operation} failed while {stopped_pods}; {figures}"
             if self._has_recovered(subject, fault, operation):
                 continue
@@ -127,14 +128,14 @@ class ServerLossTrial:
         if margins["reads"][0]:
             self._verify(phase)
         else:
-            self._judge.skip(f"{self._store}: objects, {phase}", margins["reads"][1])
+            self._judge.skip(Subject(f"{self._store}: objects, {phase}", self._store), margins["reads"][1])
         return not failed
 
     def _judge_restart(self) -> None:
         ready = Fault("the restart", clock.now(), clock.now())
         self._await(ready, self._samples)
         for operation in self._samples:
-            subject = f"{self._store}: {operation}, after the restart"
+            subject = Subject(f"{self._store}: {operation}, after the restart", self._store)
             if not self._has_recovered(subject, ready, operation):
                 observation = f"{operation} still failed {self._limit:g} s after all servers were ready again"
                 self._judge.bad(
@@ -166,7 +167,7 @@ class ServerLossTrial:
         while error and not deadline.passed:
             clock.pause(1.0)
             records, error = self._store.download(numbers)
-        subject, remedy = f"{self._store}: objects, {phase}", self._remedies.durability
+        subject, remedy = Subject(f"{self._store}: objects, {phase}", self._store), self._remedies.durability
         if error:
             observation = f"acknowledged objects could not be read for {self._limit:g} s: {error}"
             self._judge.bad(subject, seen=observation, remedy=remedy, code="objects-unreadable")

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.upgrade import node_labels, skew, versions, volume_types
@@ -68,7 +69,7 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
         judge.add(api_usage.in_requests(upgrade, metrics, preferred))
     else:
         record = judge.unsure if served else judge.skip
-        record(api_usage.METRIC, f"clients that only read are not checked: {reason}")
+        record(ObjectRef.for_name(api_usage.METRIC), f"clients that only read are not checked: {reason}")
 
 
 def _metrics(cluster: Cluster) -> tuple[str, str]:
@@ -117,4 +118,4 @@ def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
 def _require_tables(judge: Judge, upgrade: Upgrade) -> None:
     if upgrade.target > versions.NEWEST:
         reason = f"removals are known only up to 1.{versions.NEWEST}; update pytest-k8sha"
-        judge.unsure(f"Kubernetes 1.{upgrade.target}", reason)
+        judge.unsure(ObjectRef.for_name(f"Kubernetes 1.{upgrade.target}"), reason)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, SystemAbsent
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.api import apiread
@@ -69,12 +70,14 @@ def _observe(hosts: BalancerHosts) -> list[Reading]:
 
 def judge_state(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> str:
     """Returns the holder if the address can be expected to move; otherwise reports why not."""
-    subject, last = f"virtual address {hosts.plan.address}", readings[-1]
+    subject, last = ObjectRef.for_name(f"virtual address {hosts.plan.address}"), readings[-1]
     for host in last.stopped:
         remedy = "start it; if it runs, correct the command `running` in the plan"
-        judge.bad(f"proxy on {host}", seen="it does not run", remedy=remedy, code="proxy-not-running")
+        judge.bad(
+            ObjectRef.for_name(f"proxy on {host}"), seen="it does not run", remedy=remedy, code="proxy-not-running"
+        )
     for host, error in last.errors.items():
-        judge.unsure(f"host {host}", f"could not be read: {error}")
+        judge.unsure(ObjectRef.for_name(f"host {host}"), f"could not be read: {error}")
     if _has_two_holders(judge, hosts, readings) or last.errors:
         return ""
     if not any(reading.holders for reading in readings):
@@ -93,7 +96,12 @@ def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Read
     if seconds > HANDOVER:
         observation = f"{' and '.join(holders)} held it at the same time, for {seconds:.1f} s or more"
         remedy = hosts.system.if_shared
-        judge.bad(f"virtual address {hosts.plan.address}", seen=observation, remedy=remedy, code="two-holders")
+        judge.bad(
+            ObjectRef.for_name(f"virtual address {hosts.plan.address}"),
+            seen=observation,
+            remedy=remedy,
+            code="two-holders",
+        )
     return seconds > HANDOVER
 
 
@@ -132,7 +140,7 @@ def check_move(
             restart = measurement.mark(Fault(f"the proxy on {holder} is back", clock.now(), clock.now()))
             clock.pause(limit)
             measurement.await_recovery(limit + MARGIN)
-    subject = f"API at {hosts.plan.address} after its proxy was stopped"
+    subject = ObjectRef.for_name(f"API at {hosts.plan.address} after its proxy was stopped")
     if holder in stopped.holders:
         observation = f"the address stayed on {holder} for {stopped.began - fault.start:.0f} s without a proxy"
         judge.bad(subject, seen=observation, remedy=hosts.system.if_not_moved, code="address-not-moved")
@@ -143,14 +151,14 @@ def check_move(
         _judge_time(judge, subject, outage.recovery_of(fault), limit, remedy)
         # The longest outage, not the time until the last error: the address may move back at any time.
         outages = [window.duration for window in probe.outage().windows if window.end.hi > restart.start]
-        subject = f"API at {hosts.plan.address} after its proxy was started again"
+        subject = ObjectRef.for_name(f"API at {hosts.plan.address} after its proxy was started again")
         _judge_time(judge, subject, worst(outages or [probe.outage().recovery_of(restart)]), limit, remedy)
     judge_holders(judge, hosts, readings)
 
 
-def _judge_time(judge: Judge, subject: str, seconds: Interval, limit: float, remedy: str) -> None:
+def _judge_time(judge: Judge, subject: ObjectRef, seconds: Interval, limit: float, remedy: str) -> None:
     if seconds.bounded:
-        thresholds.within(judge, subject, seconds, limit, remedy)
+        thresholds.within(judge, str(subject), seconds, limit, remedy, about=subject)
     elif seconds.lo > limit:
         judge.bad(subject, seen=f"requests still failed after {seconds.lo:.0f} s", remedy=remedy, code="not-recovered")
     else:
@@ -158,7 +166,7 @@ def _judge_time(judge: Judge, subject: str, seconds: Interval, limit: float, rem
 
 
 def judge_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> None:
-    subject, gap = f"holders of {hosts.plan.address}", longest_gap(readings)
+    subject, gap = ObjectRef.for_name(f"holders of {hosts.plan.address}"), longest_gap(readings)
     judge.measure(f"{subject}: longest time between two readings", round(gap, 2), "s")
     if _has_two_holders(judge, hosts, readings):
         return

@@ -16,6 +16,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import out_of_service
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -119,13 +120,14 @@ def lose_node(
     with Measurement() as measurement:
         cases = []
         for name in classes:
+            ref = ObjectRef("StorageClass", name, api_version=_STORAGE)
             try:
                 if case := _start(cluster, judge, measurement, (namespace, name, node), other_nodes, folder):
                     cases.append(case)
             except NotEvaluated as error:
-                judge.skip(f"StorageClass {name}", str(error))
+                judge.skip(ref, str(error))
             except K8shaError as error:
-                judge.unsure(f"StorageClass {name}", str(error))
+                judge.unsure(ref, str(error))
         if cases:
             clock.pause(BASELINE)
             _run(cluster, judge, cases, node, limit)
@@ -258,7 +260,9 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
     nodes = ", ".join(pod["spec"]["nodeName"] for pod in pods if is_serving(pod))
     judge.ok(store, f"the volume accepts writes on {nodes}. {steps}")
     remedy = "find the slow step in the events of the pod and the logs of the CSI driver"
-    thresholds.within(judge, f"{store}: time until the data is back", recovery, limit, remedy, name=str(store))
+    thresholds.within(
+        judge, f"{store}: time until the data is back", recovery, limit, remedy, name=str(store), about=store
+    )
     case.writer.stop()
     loss = case.writer.ledger.compare(read_back(store), inject=span(fault))
     judge.measure(f"{store}: writes lost", len(loss.lost), "writes")
@@ -278,4 +282,5 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
         remedy=_REPLICATED,
         name=str(store),
         code="writes-lost" if loss.lost else "data-altered",
+        about=store,
     )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import ObservedTransition
@@ -83,7 +83,8 @@ def judge_classes(cluster: Cluster, judge: Judge, namespace: str, demand: TrialT
 def _judge_class(
     cluster: Cluster, judge: Judge, namespace: str, image: str, threshold: TrialThreshold, name: str
 ) -> None:
-    subject, claims = f"StorageClass {name}", cluster.resource("v1", "PersistentVolumeClaim")
+    subject = ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1")
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
     spec = {
         "accessModes": ["ReadWriteOnce"],
         "storageClassName": name,
@@ -115,7 +116,7 @@ def _judge_class(
         claims.delete(claim["metadata"]["name"], namespace)
 
 
-def _judge_content(cluster: Cluster, judge: Judge, subject: str, pods: list[Object], successor: Object) -> None:
+def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: list[Object], successor: Object) -> None:
     """Writes a file from the first pod, deletes that pod, and reads the file from a pod that prefers another node."""
     file_name = nonce("kept")
     (first,) = escape_pods.await_ready(cluster, pods)

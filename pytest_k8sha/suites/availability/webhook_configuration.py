@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import webhook_outages, webhooks
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -41,10 +42,11 @@ def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Findin
     """Checks the webhooks of the selected namespaces, and names those that are skipped. A cycle may include webhooks
     of other namespaces."""
     chosen, all_webhooks = set(namespaces), list(webhooks.read_all(cluster))
-    for _, configuration, webhook in webhooks.configured(cluster) if not chosen else ():
+    for kind, configuration, webhook in webhooks.configured(cluster) if not chosen else ():
         if not (webhook.get("clientConfig") or {}).get("service"):
             name = f"webhook {configuration}/{webhook['name']}"
-            yield Finding.skipped(name, "it is called by URL, so its server is not known")
+            ref = ObjectRef(kind, configuration, api_version="admissionregistration.k8s.io/v1")
+            yield Finding.skipped(name, "it is called by URL, so its server is not known", about=ref)
     for hook in all_webhooks:
         if not chosen and not webhooks.is_selected(hook, chosen):
             yield Finding.skipped(hook, "the cluster's provider manages it; --namespace selects it")
@@ -62,7 +64,7 @@ def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Findin
     except ApiError as error:
         nodes = []
         if any(hook.fails and hook.catches("", "nodes", verb) for hook in selected for verb in ("CREATE", "UPDATE")):
-            yield Finding.inconclusive("webhooks for nodes", f"cannot list nodes: {error}")
+            yield Finding.inconclusive(ObjectRef.for_name("webhooks for nodes"), f"cannot list nodes: {error}")
     state = webhook_outages.ClusterState(all_webhooks, namespaces_by_name, cluster.snapshot.list("v1", "Pod"), nodes)
     yield from webhook_outages.problems(selected, state)
 

@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, aged
 from pytest_k8sha.faults.probes.control_plane import server_time
@@ -81,17 +82,17 @@ def succeeding(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan],
     for plan in plans_to_check(cluster, plans, rpo):
         if not plans and DELETES.search(plan.cronjob):
             judge.skip(
-                f"CronJob {plan}",
+                cronjob_of(plan),
                 "its name suggests that it deletes backups; if it creates one, list it in `applications`",
             )
             continue
         cronjob = cluster.resource("batch/v1", "CronJob").find(plan.cronjob, plan.namespace)
         if cronjob is None:
             remedy = "recreate it, or correct the restore plan"
-            judge.bad(f"CronJob {plan}", seen="there is no such CronJob", remedy=remedy, code="cronjob-missing")
+            judge.bad(cronjob_of(plan), seen="there is no such CronJob", remedy=remedy, code="cronjob-missing")
             continue
         if "nodes:real" not in cluster.capabilities.known and not (cronjob.get("spec") or {}).get("suspend"):
-            judge.skip(f"CronJob {plan}", "it is active; checking that its jobs succeed needs nodes that run pods")
+            judge.skip(cronjob_of(plan), "it is active; checking that its jobs succeed needs nodes that run pods")
             continue
         uid = cronjob["metadata"]["uid"]
         jobs = cluster.resource("batch/v1", "Job").list(plan.namespace)
@@ -99,17 +100,22 @@ def succeeding(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan],
         report(judge, plan, cronjob, owned_jobs, server_time(cluster), is_listed=bool(plans))
 
 
+def cronjob_of(plan: ApplicationPlan) -> ObjectRef:
+    return ObjectRef("CronJob", plan.cronjob, plan.namespace, "batch/v1")
+
+
 def report(
     judge: Judge, plan: ApplicationPlan, cronjob: Object, jobs: Sequence[Object], now: float, *, is_listed: bool = False
 ) -> None:
     """Judges one CronJob by its status and its remaining jobs, at ``now`` in seconds since the epoch. ``is_listed``
     means that the restore plan names it."""
-    subject, status = f"CronJob {plan}", cronjob.get("status") or {}
+    subject, status = cronjob_of(plan), cronjob.get("status") or {}
     if (cronjob.get("spec") or {}).get("suspend"):
         judge.bad(
             subject,
             seen="it is suspended, so no backups are created",
             remedy="set spec.suspend: false",
+            field="spec.suspend",
             code="cronjob-suspended",
             fix=_resume(cronjob) if is_listed or _ran_as_backup(plan.cronjob, status) else None,
         )

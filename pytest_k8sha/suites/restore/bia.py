@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.disaster_recovery.continuity import bia as impact
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import CONTINUITY
 
 if TYPE_CHECKING:
@@ -62,6 +63,7 @@ def fitting(judge: Judge, bia: Bia) -> None:
                     remedy=f"speed up the recovery of {name}, or relax the objective of {service.name}",
                     name=f"{service.name} -> {name}",
                     code=f"dependency-misses-objective:{objective}",
+                    about=ObjectRef.for_name(f"{service.name} -> {name}"),
                 )
     if not any(service.dependencies for service in bia.services):
         judge.skip("dependencies", "no service has dependencies")
@@ -101,7 +103,7 @@ def feasible(judge: Judge, bia: Bia) -> None:
             continue
         if strategy is None:
             judge.bad(
-                service.name,
+                ObjectRef.for_name(service.name),
                 seen="no recovery strategy is named",
                 remedy="name one in recovery_strategies",
                 code="no-recovery-strategy",
@@ -111,7 +113,7 @@ def feasible(judge: Judge, bia: Bia) -> None:
         capability = f"{strategy} gives an RTO of {rto:g} s and an RPO of {rpo:g} s at best"
         judge.that(
             service.rto >= rto and service.rpo >= rpo,
-            service.name,
+            ObjectRef.for_name(service.name),
             seen=f"{capability}; the objectives are {service.rto:g} s and {service.rpo:g} s",
             remedy="use a warmer standby, or relax the objective",
             code=f"strategy-misses-objective:{strategy}",
@@ -122,7 +124,7 @@ def _recovers_in_time(judge: Judge, service: impact.Service, scenarios: Sequence
     for scenario in scenarios:
         judge.that(
             scenario.estimated_rto <= service.rto,
-            f"{service.name}: {scenario.scenario}",
+            ObjectRef.for_name(f"{service.name}: {scenario.scenario}"),
             seen=f"the recovery takes an estimated {scenario.estimated_rto:g} s, and the RTO is {service.rto:g} s",
             remedy="use a faster recovery strategy, or relax the objective",
             code="scenario-exceeds-rto",
@@ -158,6 +160,7 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
             strictest.rto,
             "rehearse the recovery, or relax the objective",
             name=f"{recovery.check} on {recovery.cluster}",
+            about=ObjectRef.for_name(f"{recovery.check} on {recovery.cluster}"),
         )
     strictest = min(bia.services, key=lambda service: service.rpo)
     for recovery in losses:
@@ -170,10 +173,14 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
             "back up or copy more often, or relax the objective",
             name=f"{recovery.check} on {recovery.cluster}",
             code="rpo-exceeded",
+            about=ObjectRef.for_name(f"{recovery.check} on {recovery.cluster}"),
         )
     for quantity, measured in (("recovery time", recoveries), ("writes lost", losses)):
         if not measured:
-            judge.unsure(quantity, "no record measures it; run a failover, or restore a snapshot that the plan names")
+            judge.unsure(
+                ObjectRef.for_name(quantity),
+                "no record measures it; run a failover, or restore a snapshot that the plan names",
+            )
     if not recoveries:
         return
     count = len(recoveries)
@@ -222,7 +229,7 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
             f"{computed.failures} failures in {observed:.0f} s give {measured_range}, {service.availability:g} is "
             "promised"
         )
-        subject = f"{service.name}: availability"
+        subject = Subject(f"{service.name}: availability", ObjectRef.for_name(service.name))
         # Compare unavailability, since `verdict` takes an upper limit.
         match verdict(Interval(1 - computed.availability.hi, 1 - computed.availability.lo), 1 - service.availability):
             case Verdict.PASSED:

@@ -20,7 +20,9 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
+from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.suites.restore.rerun import rerun
 
@@ -85,6 +87,10 @@ def restore(
             judge.findings += plan_judge.findings
 
 
+def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
+    return Subject(f"dump of {plan}{suffix}", cronjob_of(plan))
+
+
 def _test_dump(cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan) -> Judge:
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
@@ -92,7 +98,7 @@ def _test_dump(cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judg
         try:
             step(judge, cluster, plan)
         except K8shaError as error:
-            judge.unsure(f"dump of {plan}", str(error))
+            judge.unsure(_subject(plan), str(error))
     return judge
 
 
@@ -102,7 +108,7 @@ def _check_existing_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan) 
 
 def _check_new_dump(judge: Judge, cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> None:
     if reason := _skip_reason(cluster, plan, declared):
-        judge.skip(f"dump of {plan}", f"no trial restore was run: {reason}")
+        judge.skip(_subject(plan), f"no trial restore was run: {reason}")
     else:
         report(judge, plan, attempt(cluster, plan, declared))
 
@@ -130,7 +136,7 @@ def _kept(cluster: Cluster, plan: ApplicationPlan) -> Latest:
 
 def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> None:
     """Fails if the newest existing dump is empty or too old. It never passes a dump, since the content is not read."""
-    subject, path = f"dump of {plan}", latest.path
+    subject, path = _subject(plan), latest.path
     if latest.size < EMPTY_GZIP_BYTES:
         problem = f"the newest file {path} of its claim has {latest.size} bytes"
         judge.bad(
@@ -145,7 +151,7 @@ def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> No
     written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
     check_age(
         age,
-        f"{subject}: age of {path}",
+        _subject(plan, f": age of {path}"),
         written,
         now,
         plan.max_age,
@@ -192,7 +198,7 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
     """Checks that each table is in the dump, with every row that did not change while the dump was taken."""
     if trial.missing:
         judge.bad(
-            f"dump of {plan}",
+            _subject(plan),
             seen=trial.missing,
             rule="a backup job that succeeds leaves a backup",
             name=str(plan),
@@ -202,7 +208,7 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
     if not trial.restored:
         problem = f"it holds no table. {trial.said}".strip()
         judge.bad(
-            f"dump of {plan}",
+            _subject(plan),
             seen=problem,
             rule="a dump holds the tables of its database",
             name=str(plan),
@@ -210,9 +216,9 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
         )
         return
     if trial.damage:
-        judge.bad(f"dump of {plan}", seen=trial.damage, name=str(plan), code="restore-errors")
+        judge.bad(_subject(plan), seen=trial.damage, name=str(plan), code="restore-errors")
     for table in sorted(trial.before.keys() & trial.after.keys()):
-        subject = f"dump of {plan}: table {table}"
+        subject = _subject(plan, f": table {table}")
         name = f"{plan}: {table}"
         if table in plan.excluded:
             judge.skip(subject, "the restore plan excludes it")

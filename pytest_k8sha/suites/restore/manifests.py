@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness, restore
@@ -97,7 +97,7 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     inspection.must_be_named()
     for problem in inspection.problems:
         where, _, message = str(problem).partition(": ")
-        judge.bad(where, seen=message, remedy=ANEW, code="backup-file-invalid")
+        judge.bad(ObjectRef.for_name(where), seen=message, remedy=ANEW, code="backup-file-invalid")
     if inspection.backup is None:
         return
     judge.control(bool(inspection.backup.objects), "the backup holds objects")
@@ -115,7 +115,7 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
         )
         judge.that(
             count > 0,
-            f"kind {kind}",
+            ObjectRef.for_name(f"kind {kind}"),
             seen=f"{count} objects",
             remedy="include this kind in the backup",
             code="kind-missing",
@@ -233,14 +233,28 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
             remedy="name a backup of this cluster",
             name="backup",
             code="other-cluster",
+            about=ObjectRef.for_name("backup"),
         )
     else:
         # The UID is empty if the request for it failed.
-        judge.unsure("origin", f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system")
+        judge.unsure(
+            "origin",
+            f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system",
+            about=ObjectRef.for_name("backup"),
+        )
     times = [seconds_of(about[key]) for key in ("started", "completed")]
     # A backup takes time, so its age is an interval that reaches back to its start.
     begun = Interval(times[0], max(times))
-    check_age(judge, "age", begun, control_plane.clock(cluster), plan.max_age, "back up more often", name="backup")
+    check_age(
+        judge,
+        "age",
+        begun,
+        control_plane.clock(cluster),
+        plan.max_age,
+        "back up more often",
+        name="backup",
+        about=ObjectRef.for_name("backup"),
+    )
 
 
 @check(
@@ -270,7 +284,7 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     comparable = {key: obj for key, obj in backed_up.items() if key not in fresh}
     comparison = completeness.compare(expected, comparable)
     for kind, reason in inspection.unlisted.items():
-        judge.unsure(f"kind {kind}", f"it could not be read: {reason}")
+        judge.unsure(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
     for key, why in sorted(fresh.items()):
         judge.skip(key, why)
     completeness.report(

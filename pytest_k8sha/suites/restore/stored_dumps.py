@@ -22,7 +22,9 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
+from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
@@ -95,20 +97,16 @@ class _Trial:
     """The seconds that each finished step of the restore took."""
     _started: float = 0.0
 
-    @property
-    def subject(self) -> str:
-        return f"stored dump of {self.plan}"
-
     def run(self, declared: Sequence[NamedDatabase]) -> None:
         try:
             self._run(declared)
         except NotEvaluated as error:
-            self.judge.skip(self.subject, str(error))
+            self.judge.skip(_subject(self.plan), str(error))
         except BadDump as error:
             description = f"{self.dump} ({self.dump.size} bytes) {error.problem}" if self.dump else error.problem
-            self.judge.bad(self.subject, seen=description, name=str(self.plan), code=error.code)
+            self.judge.bad(_subject(self.plan), seen=description, name=str(self.plan), code=error.code)
         except K8shaError as error:
-            self.judge.unsure(self.subject, f"{self.dump}: {error}" if self.dump else str(error))
+            self.judge.unsure(_subject(self.plan), f"{self.dump}: {error}" if self.dump else str(error))
         if self.dump:
             self._check_age()
 
@@ -150,9 +148,9 @@ class _Trial:
             restored = database.table_digests(pod.server, pod.plan, source, scratch=True)
         if pod.plan.only_database != plan.only_database:
             only = f"the dump holds one database, which was compared with {pod.plan.database}"
-            self.judge.skip(f"{self.subject}: other databases", only)
+            self.judge.skip(_subject(self.plan, ": other databases"), only)
         if harmless:
-            self.judge.skip(f"{self.subject}: errors", f"{harmless} errors that lose no data were ignored")
+            self.judge.skip(_subject(self.plan, ": errors"), f"{harmless} errors that lose no data were ignored")
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 
@@ -217,7 +215,7 @@ class _Trial:
             suffix = f" and {len(names) - LISTED_DUMPS} more" if names[LISTED_DUMPS:] else ""
             remedy = "to test them, list the job once for each `file` in the restore plan"
             description = f"not restored: {', '.join(names[:LISTED_DUMPS])}{suffix}; {remedy}"
-            self.judge.skip(f"{self.subject}: other dumps of that time", description)
+            self.judge.skip(_subject(self.plan, ": other dumps of that time"), description)
 
     def _finish(self, step: str) -> None:
         self.steps[step] = clock.now() - self._started - sum(self.steps.values())
@@ -225,23 +223,31 @@ class _Trial:
     def _check_time(self) -> None:
         took = Interval.exactly(sum(self.steps.values()))
         remedy = "restore less data, use physical backups or snapshots, or relax the RTO"
-        within(self.judge, f"{self.subject}: restore time", took, self.rto, remedy, name=f"{self.plan}: restore time")
+        within(
+            self.judge, _subject(self.plan, ": restore time"), took, self.rto, remedy, name=f"{self.plan}: restore time"
+        )
 
     def _check_age(self) -> None:
         """A recovery loses what was written after the dump began."""
         created = Interval(self.began or self.written, (self.began or self.written) + 1)
         now = Interval(self.now, self.now + 1 + job_runs.CLOCK_SKEW * (created.lo > self.now))
         remedy = "find out why the job stores no new dump, run it more often, or relax the RPO"
-        check_age(self.judge, f"{self.subject}: age", created, now, self.plan.max_age, remedy, name=f"{self.plan}: age")
+        check_age(
+            self.judge, _subject(self.plan, ": age"), created, now, self.plan.max_age, remedy, name=f"{self.plan}: age"
+        )
+
+
+def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
+    return Subject(f"stored dump of {plan}{suffix}", cronjob_of(plan))
 
 
 def report_tables(
     judge: Judge, plan: ApplicationPlan, source: Mapping[str, Table], restored: Mapping[str, Table], cutoff: float
 ) -> None:
     """Records a finding for each table. The dump must have everything from before ``cutoff``."""
-    subject, results = f"stored dump of {plan}", comparison.compare(source, restored, cutoff, plan.excluded)
+    subject, results = _subject(plan), comparison.compare(source, restored, cutoff, plan.excluded)
     for table, result in results.items():
-        table_subject, name = f"{subject}: table {table}", f"{plan}: {table}"
+        table_subject, name = _subject(plan, f": table {table}"), f"{plan}: {table}"
         if result.verdict is Verdict.FAILED:
             judge.bad(table_subject, seen=result.description, name=name, code=result.code)
         elif result.verdict is Verdict.INCONCLUSIVE:

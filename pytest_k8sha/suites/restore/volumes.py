@@ -6,10 +6,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:
@@ -64,7 +66,8 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
             remedy="restore a claim into the namespace of its source, and name both in `volumes` of the restore plan",
         )
     for plan in restored_plans:
-        subject = f"claim {plan.namespace}/{plan.restored}"
+        claim = ObjectRef("PersistentVolumeClaim", plan.restored, plan.namespace)
+        subject = Subject(f"claim {plan.namespace}/{plan.restored}", claim)
         try:
             backup_time = _backup_time(cluster, plan)
             before, restored_tree, after = _read(cluster, plan)

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.suites.twin.allowed_checks import ACCEPTANCE, ADMISSION, AUTHORIZATION, ON_SOURCE, POD_SECURITY
 from pytest_k8sha.suites.twin.request_log import RequestLog, Write
 from pytest_k8sha.suites.twin.source_admission import SourceAdmission
@@ -79,7 +79,7 @@ class Evaluation:
             findings.clear()
             doubts = [f"cannot tell whether the source would answer the same: {error}"]
         for doubt in doubts:
-            self._judge.unsure("the copy", f"{doubt}; remedy: {ON_SOURCE}")
+            self._judge.unsure(ObjectRef.for_name("the copy"), f"{doubt}; remedy: {ON_SOURCE}")
 
     def _revised(self) -> Iterator[Finding]:
         """A finding of an admission check is about the last write before it."""
@@ -89,8 +89,13 @@ class Evaluation:
             is_admitted = finding.verdict is Verdict.FAILED and not finding.code.startswith(_WITHOUT_REQUEST)
             if write and is_admitted and (deniers := self._possible_deniers(write)):
                 reason = f"the copy admits it, but does not run {listed(deniers)}; remedy: {ON_SOURCE}"
-                yield Finding(
-                    finding.subject, Verdict.INCONCLUSIVE, reason, name=finding.name, namespace=finding.namespace
+                yield Finding.inconclusive(
+                    finding.subject,
+                    reason,
+                    name=finding.name,
+                    namespace=finding.namespace,
+                    about=finding.object,
+                    related=finding.related,
                 )
             elif finding.verdict is Verdict.INCONCLUSIVE and PLACEHOLDER.search(finding.seen):
                 yield replace(finding, seen=f"it depends on a value that was not copied; remedy: {ON_SOURCE}")

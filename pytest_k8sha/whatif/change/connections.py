@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.objects import (
     name_of,
     value_at,
 )
-from pytest_k8sha.core.model import PLATFORM, UNASSIGNED
+from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
@@ -19,6 +19,7 @@ from pytest_k8sha.rules.tenancy.network.evaluate import selects
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
 from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -127,7 +128,7 @@ def _compare(
     ends = after.pods[source], after.pods[target]
     origin, destination = (pod.namespace.name for pod in ends)
     owners = _team(origin, teams), _team(destination, teams)
-    subject = f"Namespace {destination}"
+    subject = Subject(ObjectRef.for_namespace(destination))
     client, server = owners if len({*owners} - {PLATFORM}) == 2 else (f"namespace {origin}", f"namespace {destination}")
 
     def failure(text: str, code: str, *, allowed: bool) -> Effect:

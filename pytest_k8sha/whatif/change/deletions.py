@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.effects import Effect, harmful, of_object, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -36,7 +37,7 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
     rehearsal.require("persistentvolumeclaims", "services")
     before, plan = rehearsal.before, rehearsal.pruning
     yield Effect("pruning", f"it covers {plan.scope}")
-    yield from (Effect(str(key), "it is not in the manifests, but is exempt from pruning") for key in plan.kept)
+    yield from (Effect(Subject(key), "it is not in the manifests, but is exempt from pruning") for key in plan.kept)
     if unread := sorted(before.snapshot.unread):
         yield skipped("pruning", f"it cannot cover what could not be read: {', '.join(unread)}")
     for key in plan.deleted:
@@ -52,7 +53,7 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
                 yield harmful(key, f"it is deleted{_volume(rehearsal, obj)}", "claim-deleted")
         elif key.kind in _WORKLOADS or (key.kind in {"Pod", "ReplicaSet"} and key in plan.deleted):
             if value_at(obj, "spec.replicas") == 0 or is_terminated(obj):
-                yield Effect(str(key), "it is deleted, and has no running pod")
+                yield Effect(Subject(key), "it is deleted, and has no running pod")
             else:
                 yield harmful(key, "it is deleted", "deleted")
         elif key.kind in _IMPORTANT and (key.namespace or key in plan.deleted):

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.finding import Finding, Location, ref_of
+from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
@@ -25,22 +27,37 @@ class Effect(NamedTuple):
     code: str = ""
     namespace: str = ""
     remedy: str = ""
+    related: tuple[ObjectRef, ...] = ()
+    field: str = ""
+
+    def as_finding(self) -> Finding:
+        return Finding(
+            str(self.subject),
+            self.verdict,
+            self.text,
+            remedy=self.remedy,
+            code=self.code,
+            namespace=self.namespace,
+            object=ref_of(self.subject),
+            related=self.related,
+            location=Location(self.field),
+        )
 
 
 def harmful(subject: object, text: str, code: str, *, unless: str = "") -> Effect:
     """With ``unless``, something that the copy cannot know may prevent the harm."""
     if unless:
         return unknown(subject, f"{text}; {unless}")
-    name = str(subject).partition(" ")[2]
-    return Effect(str(subject), text, Verdict.FAILED, code, name.partition("/")[0] if "/" in name else "")
+    ref = ref_of(subject)
+    return Effect(Subject(subject), text, Verdict.FAILED, code, ref.namespace if ref else "")
 
 
 def unknown(subject: object, text: str) -> Effect:
-    return Effect(str(subject), text, Verdict.INCONCLUSIVE)
+    return Effect(Subject(subject), text, Verdict.INCONCLUSIVE)
 
 
 def skipped(subject: object, text: str) -> Effect:
-    return Effect(str(subject), text, Verdict.NOT_EVALUATED)
+    return Effect(Subject(subject), text, Verdict.NOT_EVALUATED)
 
 
 def of_object(key: Key, verb: str, custom_groups: Collection[str]) -> Effect:
@@ -50,21 +67,15 @@ def of_object(key: Key, verb: str, custom_groups: Collection[str]) -> Effect:
         return unknown(key, f"it is {verb}, and its operator does not run on the copy")
     if key.kind in _CONTENT_NOT_EVALUATED or key.group == "rbac.authorization.k8s.io":
         return skipped(key, f"it is {verb}; the effect of its content is not evaluated")
-    return Effect(str(key), f"it is {verb}")
+    return Effect(Subject(key), f"it is {verb}")
 
 
 def report(judge: Judge, effects: Iterable[Effect], otherwise: str) -> None:
     """``otherwise`` describes a change without any of these effects."""
     unique = list(dict.fromkeys(effects))
-    for subject, text, verdict, code, namespace, remedy in unique:
-        if verdict is Verdict.FAILED:
-            judge.bad(subject, seen=text, code=code, namespace=namespace, remedy=remedy)
-        elif verdict is Verdict.INCONCLUSIVE:
-            judge.unsure(subject, text)
-        elif verdict is Verdict.PASSED:
-            judge.ok(subject, text)
-        else:
-            judge.skip(subject, text)
+    judge.add(effect.as_finding() for effect in unique)
     if all(effect.verdict is Verdict.NOT_EVALUATED for effect in unique):
         judge.ok("the change", otherwise)
-    judge.table("change effects", [{"subject": e.subject, "effect": e.text, "verdict": str(e.verdict)} for e in unique])
+    judge.table(
+        "change effects", [{"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique]
+    )

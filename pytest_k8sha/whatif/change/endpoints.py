@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.kube.objects import (
 )
 from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -26,14 +27,18 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
     before, after = dict(_services(rehearsal.before)), dict(_services(rehearsal.after))
     for key, (spec, pods) in after.items():
         if key not in before:
-            yield Effect(str(key), f"it is new, and has {len(pods)} endpoints")
+            yield Effect(Subject(key), f"it is new, and has {len(pods)} endpoints")
             continue
         old_spec, old_pods = before[key]
         if old_spec.get("selector") and not spec.get("selector"):
             yield unknown(key, "it no longer has a selector, so Kubernetes does not update its endpoints")
         elif len(pods) != len(old_pods):
             text = f"{len(old_pods)} → {len(pods)} endpoints"
-            yield harmful(key, text, "endpoints-lost") if _is_drop(len(old_pods), len(pods)) else Effect(str(key), text)
+            yield (
+                harmful(key, text, "endpoints-lost")
+                if _is_drop(len(old_pods), len(pods))
+                else Effect(Subject(key), text)
+            )
         if pods and old_pods and not _is_drop(len(old_pods), len(pods)):
             yield from _ports(key, before[key], after[key])
 

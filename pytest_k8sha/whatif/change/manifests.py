@@ -8,6 +8,7 @@ from pytest_k8sha.clusters.kube import manifests, names
 from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,6 +30,10 @@ class Key(NamedTuple):
     def of(cls, obj: Object) -> Key:
         metadata = obj["metadata"]
         return cls(group_of(obj), obj["kind"], metadata.get("namespace") or "", metadata.get("name") or "")
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef(self.kind, self.name, self.namespace, f"{self.group}/*" if self.group else "v1")
 
     def __str__(self) -> str:
         return f"{self.kind} {'/'.join(filter(None, (self.namespace, self.name)))}"

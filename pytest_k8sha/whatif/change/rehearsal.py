@@ -101,7 +101,8 @@ def _apply(applier: Applier, result: Rehearsal, desired: dict[Key, Object], base
             skipped(key, "it keeps the fields that its manifest lacks; --base DIR shows their removal")
         )
     for name, reason in unenforced.items() if result.changed else ():
-        result.applied.append(unknown(f"ValidatingAdmissionPolicy {name}", f"the copy does not enforce it: {reason}"))
+        policy = Key("admissionregistration.k8s.io", "ValidatingAdmissionPolicy", "", name)
+        result.applied.append(unknown(policy, f"the copy does not enforce it: {reason}"))
 
 
 def _relaxed_policies(

@@ -37,7 +37,8 @@ def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Effect]:
         if not blocker.handled and not any(blocker.condition or not old.condition for old in earlier):
             text = f"it now blocks the drain of {blocker.node}: {blocker.cause.text}"
             unless = blocker.condition and f"the drain continues if {blocker.condition}"
-            yield harmful(blocker.subject, text, "blocks-drain", unless=unless)
+            effect = harmful(blocker.subject, text, "blocks-drain", unless=unless)
+            yield effect._replace(related=blocker.related, field=blocker.field)
 
 
 def _zones(rehearsal: Rehearsal, before: list[outcomes.Outcome], after: list[outcomes.Outcome]) -> Iterator[Effect]:

@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.kube.objects import (
 )
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.generated_objects import may_generate
@@ -72,7 +73,7 @@ def _updated(key: Key, before: State, after: State) -> Iterator[Effect]:
     old, new = (sum(replica.ready for replica in state.replicas.get(str(key), ())) for state in (before, after))
     if old != new:
         text = f"{old} → {new} ready replicas"
-        yield Effect(str(key), text) if new else harmful(key, text, "no-replicas")
+        yield Effect(Subject(key), text) if new else harmful(key, text, "no-replicas")
     obj = after.objects[key]
     if settling.is_manual(obj) and value_at(obj, "spec.template") != value_at(before.objects[key], "spec.template"):
         yield unknown(key, "its new template was not tried, because it is paused or uses the OnDelete strategy")
@@ -119,7 +120,7 @@ def _required(state: State, changed: Collection[Key] = ()) -> Iterator[tuple[str
         if spec and key.group in {"apps", "batch"} and (key.kind not in {"ReplicaSet", "Job"} or key in changed):
             claims = set(map(name_of, value_at(obj, "spec.volumeClaimTemplates") or ()))
             volumes = [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
-            specs[str(key)] = key.namespace, {**spec, "volumes": volumes}
+            specs[Subject(key)] = key.namespace, {**spec, "volumes": volumes}
     for workload, (namespace, spec) in specs.items():
         for reference in references(spec):
             if resource := _RESOURCES.get(reference.kind):

@@ -12,6 +12,8 @@ from pytest_k8sha.clusters.kube.objects import (
 )
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
@@ -41,10 +43,11 @@ class State:
     @cached_property
     def replicas(self) -> dict[str, list[Replica]]:
         """The pods of each workload, including DaemonSets."""
-        result = defaultdict(list)
+        result: defaultdict[str, list[Replica]] = defaultdict(list)
         for replica in self.source.replicas:
             if replica.controller == "DaemonSet":
-                result[f"DaemonSet {replica.namespace}/{owner_of(replica.pod)['name']}"].append(replica)
+                owner = ObjectRef("DaemonSet", owner_of(replica.pod)["name"], replica.namespace, "apps/v1")
+                result[Subject(owner)].append(replica)
             elif replica.workload:
                 result[replica.workload].append(replica)
         return dict(result)

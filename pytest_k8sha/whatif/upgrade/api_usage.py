@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade import removed_apis
-from pytest_k8sha.whatif.upgrade.plan import subject_of
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
@@ -49,10 +49,11 @@ def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]
 
 
 def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
-    subject = subject_of(obj)
     if obj["apiVersion"] == removal.api_version and not removal.is_converted:
         remedy = f"move to {removal.successor}, as the release notes of 1.{removal.minor} describe"
-        yield Finding.failed(subject, f"it is served only as {removal}", remedy=remedy, code="removed-kind")
+        yield Finding.failed(
+            obj, f"it is served only as {removal}", remedy=remedy, field="apiVersion", code="removed-kind"
+        )
         return
     # A client that has moved to another version keeps its earlier entry.
     entries = sorted(
@@ -71,7 +72,7 @@ def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
         writers.append("kubectl apply")
     if writers:
         yield Finding.failed(
-            subject,
+            obj,
             f"it was last written by {' and '.join(writers)} as {removal}",
             remedy=(
                 f"move the manifest or the client to {removal.successor}, and apply it before the upgrade; if that "
@@ -102,7 +103,7 @@ def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
         fields += [name for name, listed in rules.items() if _stops_matching(listed or [], removal)]
         if fields:
             yield Finding.failed(
-                subject_of(obj),
+                obj,
                 f"{' and '.join(fields)} would stop working: it refers only to {removal}",
                 remedy=f"refer to {removal.successor}; check first that a webhook or policy can handle that version",
                 code=f"removed-reference:{removal.api_version}:{removal.kind}",
@@ -130,7 +131,7 @@ def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str,
         if minor and upgrade.current < minor <= upgrade.target:
             requested[api] = minor
     for api, minor in sorted(requested.items()):
-        subject = f"API {' '.join(api)}"
+        subject = ObjectRef.for_name(f"API {' '.join(api)}")
         if api in preferred:
             reason = f"1.{minor} removes it; its clients are unknown, since the control plane requests it too"
             yield Finding.inconclusive(subject, reason)

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_roles
+from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.whatif.scenarios import UNIFORM_POOL_LABELS
 from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
-from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor, subject_of
+from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -75,7 +76,7 @@ def _master(upgrade: Upgrade) -> dict[str, _Loss]:
     nodes = [node for node in upgrade.snapshot["nodes"] if MASTER in labels_of(node)]
     if upgrade.target < 24 or all("node.openshift.io/os_id" in labels_of(node) for node in nodes):
         return {}
-    has_config = "ConfigMap kube-system/kubeadm-config" in map(subject_of, upgrade.snapshot["configmaps"])
+    has_config = "ConfigMap kube-system/kubeadm-config" in map(display_name, upgrade.snapshot["configmaps"])
     if has_config or any("kubeadm.alpha.kubernetes.io/cri-socket" in annotations_of(node) for node in nodes):
         return {MASTER: _Loss("kubeadm removes it in the upgrade to 1.24, and sets it on no later node", certain=True)}
     return {MASTER: _Loss("it is obsolete since 1.24; check that your installer still sets it", certain=False)}
@@ -117,13 +118,13 @@ def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
 def _evaluate(
     obj: Object, selector: NodeSelector, losses: dict[str, _Loss], nodes: dict[str, dict[str, str]]
 ) -> Iterator[Finding]:
-    subject, keys = subject_of(obj), selector.keys
+    keys = selector.keys
     lost = {key: losses[key] for key in keys & losses.keys()}
     if losses and any(key.startswith("redacted-") for key in keys):
-        yield Finding.inconclusive(subject, f"{selector.path} is redacted; check it for {', '.join(losses)}")
+        yield Finding.inconclusive(obj, f"{selector.path} is redacted; check it for {', '.join(losses)}")
     for key in sorted((keys - lost.keys()) & _SUCCESSORS.keys()):
         if _SUCCESSORS[key] not in keys:
-            yield Finding.skipped(subject, f"{key} is deprecated, but this upgrade does not remove it")
+            yield Finding.skipped(obj, f"{key} is deprecated, but this upgrade does not remove it")
     if not lost:
         return
     effect, breaks = _effect(selector, lost, nodes)
@@ -131,9 +132,9 @@ def _evaluate(
         text = f"{selector.path} {effect} the node label {key}: {losses[key].reason}"
         if breaks and losses[key].certain:
             code = f"lost-node-label:{key}:{selector.path}"
-            yield Finding.failed(subject, text, remedy=_remedy(obj, key), code=code)
+            yield Finding.failed(obj, text, remedy=_remedy(obj, key), field=selector.path, code=code)
         else:
-            yield Finding.inconclusive(subject, text)
+            yield Finding.inconclusive(obj, text)
 
 
 def _effect(selector: NodeSelector, lost: dict[str, _Loss], nodes: dict[str, dict[str, str]]) -> tuple[str, bool]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, controller, group_of, is_terminated, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import condition, controller, group_of, is_terminated, value_at
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ class Upgrade:
     def unread(self, resources: Iterable[str]) -> Iterator[Finding]:
         """An inconclusive result for each of the resources that could not be listed."""
         for resource in sorted(self.snapshot.unread.keys() & set(resources)):
-            yield Finding.inconclusive(resource, f"not read: {self.snapshot.unread[resource]}")
+            yield Finding.inconclusive(ObjectRef.for_name(resource), f"not read: {self.snapshot.unread[resource]}")
 
 
 def _is_finished(obj: Object) -> bool:
@@ -65,11 +66,6 @@ def _is_finished(obj: Object) -> bool:
         case "ReplicaSet", "apps":
             return bool(controller(obj) and value_at(obj, "spec.replicas") == 0)
     return False
-
-
-def subject_of(obj: Object) -> str:
-    namespace = obj["metadata"].get("namespace")
-    return f"{obj['kind']} {namespace}/{name_of(obj)}" if namespace else f"{obj['kind']} {name_of(obj)}"
 
 
 def kubelet_minor(node: Object) -> int | None:

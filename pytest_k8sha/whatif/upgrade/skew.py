@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.whatif.upgrade.plan import kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
@@ -37,7 +38,7 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
         yield _against_api_server(upgrade, component, minor, _listed(nodes))
     for (proxy, kubelet), nodes in mismatches.items():
         yield Finding.failed(
-            f"{_PROXY} 1.{proxy}",
+            ObjectRef.for_name(f"{_PROXY} 1.{proxy}"),
             f"it runs with kubelet 1.{kubelet} on {_listed(nodes)}; the limit is {_allowed(proxy)} versions apart",
             remedy=f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet",
             code=f"proxy-kubelet-skew:1.{kubelet}",
@@ -47,7 +48,7 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
 
 
 def _step(current: int, target: int) -> Finding:
-    subject, step = "the control plane", f"from 1.{current} to 1.{target}"
+    subject, step = ObjectRef.for_name("the control plane"), f"from 1.{current} to 1.{target}"
     if target > current + 1:
         remedy = f"upgrade one minor version at a time; check the first step with --upgrade 1.{current + 1}"
         text = f"it cannot go {step} in one step"
@@ -75,8 +76,8 @@ def _allowed(minor: int) -> int:
 
 def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nodes: str) -> Finding:
     if minor is None:
-        return Finding.inconclusive(component, f"its version on {nodes} is unknown")
-    subject, current, target = f"{component} 1.{minor}", upgrade.current, upgrade.target
+        return Finding.inconclusive(ObjectRef.for_name(component), f"its version on {nodes} is unknown")
+    subject, current, target = ObjectRef.for_name(f"{component} 1.{minor}"), upgrade.current, upgrade.target
     if minor > current + (component == "kube-apiserver"):
         text = f"on {nodes}, it is newer than the API server, which has 1.{current}"
         remedy = "finish the upgrade of all API servers before that of other components"

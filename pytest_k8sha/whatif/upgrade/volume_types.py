@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, subject_of
+from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -37,7 +37,7 @@ def removed(upgrade: Upgrade) -> Iterator[Finding]:
         count += not names
         for name in names:
             yield Finding.failed(
-                subject_of(obj),
+                obj,
                 f"it uses the volume type {name}, which is unsupported from 1.{_REMOVED[name]}",
                 remedy="clone the repository into an emptyDir with an init container" if name == "gitRepo" else "",
                 code=f"removed-volume-type:{name}",

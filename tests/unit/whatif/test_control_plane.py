@@ -3,12 +3,14 @@
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.redaction import redact
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import node_bound_pods
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.control_plane import ControlPlane
-from pytest_k8sha.whatif.outcomes import Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome, Scenario
 
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
@@ -89,3 +91,15 @@ def test_other_checks_know_the_same_roles(role):
 def test_a_snapshot_keeps_the_annotation_that_binds_a_pod_to_its_node():
     annotations = {"cluster-autoscaler.kubernetes.io/daemonset-pod": "true"}
     assert node_bound_pods.kind_of(redact({"kind": "Pod", "metadata": {"name": "agent", "annotations": annotations}}))
+
+
+def test_a_blocking_budget_keeps_its_object_and_its_workloads() -> None:
+    web = ObjectRef("Deployment", "web", "shop", "apps/v1")
+    budgets = [ObjectRef("PodDisruptionBudget", "web", namespace, "policy/v1") for namespace in ("shop", "other")]
+    cause = Cause("eviction-blocked", "it allows no eviction")
+    blockers = [Blocker(Subject(ref), "a", cause, related=(web,), field="spec.minAvailable") for ref in budgets]
+    judge = Judge()
+    findings.report(judge, [Outcome(Scenario("drain", "node a", ("a",)), blockers=blockers)], [], ["shop"])
+    [finding] = judge.findings
+    assert (finding.object, finding.related, finding.location.field) == (budgets[0], (web,), "spec.minAvailable")
+    assert (type(finding.subject), finding.namespace) == (str, "shop")
