@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -43,3 +45,17 @@ def distinct(clusters: Mapping[str, Cluster]) -> None:
                 f"it is unknown whether {name} is a distinct cluster",
                 remedy="let its context read the namespace kube-system",
             )
+
+
+@dataclass(frozen=True)
+class ClusterSubject:
+    """A cluster of the fleet as the subject of a finding."""
+
+    name: str
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(self.name, "Cluster")
+
+    def __str__(self) -> str:
+        return f"cluster {self.name}"

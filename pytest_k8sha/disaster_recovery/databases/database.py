@@ -6,6 +6,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
@@ -79,6 +80,12 @@ class Database(Protocol):
 
     def connect(self, member: str, table: str) -> Connection:
         """Returns a connection to one member."""
+
+
+def database_ref(database: Database) -> ObjectRef:
+    """Returns the object of the findings about a database or its shards. Its kind is the name of the engine."""
+    engine = str(database).partition(f" {database.namespace}/")[0]
+    return ObjectRef(engine, database.name, database.namespace, api_version="")
 
 
 def primary_of(database: Database) -> str:

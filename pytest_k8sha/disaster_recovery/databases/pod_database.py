@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.kube.objects import controller, is_serving, labels_of
 from pytest_k8sha.clusters.undo_names import TABLES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases.database import primary_of
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
@@ -74,6 +74,10 @@ class PodDatabase:
     """Whether the plan names it."""
     delayed: frozenset[str] = frozenset()
     """The replicas that are configured to apply writes late."""
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef(self.engine.name, self.name, self.namespace, api_version="")
 
     def __str__(self) -> str:
         name = f"{self.engine.name} {self.namespace}/{self.name}"

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.identity import distinct
+from pytest_k8sha.clusters.identity import ClusterSubject, distinct
 from pytest_k8sha.clusters.kube.normalize import differences, normal
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
@@ -305,11 +305,12 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
     """Checks that each round reached each cluster within the limit, as observed in that cluster."""
     for name in course.strangers:
         judge.bad(
-            f"cluster {name}", seen=f"the engine {course.engine} does not manage it", code="cluster-not-registered"
+            ClusterSubject(name), seen=f"the engine {course.engine} does not manage it", code="cluster-not-registered"
         )
     for round_name in rounds:
         for name, arrival in course.rounds[round_name].items():
-            subject = f"{round_name} in cluster {name}"
+            cluster = ClusterSubject(name)
+            subject = f"{round_name} in {cluster}"
             hi = arrival.after.hi if arrival.after.bounded else None
             judge.measure(subject, arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi)
             description = f"done after {arrival.after} s, {course.limit:g} s allowed"
@@ -321,15 +322,21 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
                 )
             match arrival.verdict(course.limit):
                 case Verdict.PASSED if round_name == "removal" and not course.rounds["creation"][name].after.bounded:
-                    judge.unsure(subject, "the objects never arrived there, so there was nothing to remove")
+                    judge.unsure(
+                        subject, "the objects never arrived there, so there was nothing to remove", about=cluster
+                    )
                 case Verdict.PASSED:
-                    judge.ok(subject, description)
+                    judge.ok(subject, description, about=cluster)
                 case Verdict.FAILED:
                     judge.bad(
-                        subject, seen=description, name=f"cluster {name}", code=f"propagation-timeout:{round_name}"
+                        subject,
+                        seen=description,
+                        name=str(cluster),
+                        code=f"propagation-timeout:{round_name}",
+                        about=cluster,
                     )
                 case _:
-                    judge.unsure(subject, arrival.problem or description)
+                    judge.unsure(subject, arrival.problem or description, about=cluster)
 
 
 @check(
@@ -346,7 +353,7 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     """Checks that the clusters are identical except for their overrides, and that those have the declared values."""
     for name in course.clusters:
         if name not in course.objects:
-            judge.unsure(f"cluster {name}", "the objects never arrived there")
+            judge.unsure(ClusterSubject(name), "the objects never arrived there")
     stripped = {name: [_unmarked(obj, course.marks) for obj in objects] for name, objects in course.objects.items()}
     digests = {name: _digest(objects, course.overrides) for name, objects in stripped.items()}
     judge.table("digests", [{"cluster": name, "digest": digest} for name, digest in digests.items()])
@@ -356,7 +363,7 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
         description = "; ".join(f"{difference.key} {difference.seen}" for difference in own_drift)
         judge.that(
             not own_drift,
-            f"cluster {name}",
+            ClusterSubject(name),
             seen=description or "has its overrides, and otherwise matches the others",
             code="drift:" + ",".join(sorted({str(difference.key) for difference in own_drift})),
         )
@@ -375,10 +382,13 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
 def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
     """Checks that no change was reverted after it arrived."""
     for name, problem in course.unseen.items():
-        judge.unsure(f"cluster {name}", problem)
+        judge.unsure(ClusterSubject(name), problem)
     for name, change in course.undone.items():
         judge.that(
-            not change, f"cluster {name}", seen=change or f"unchanged for {course.steady:g} s", code="change-reverted"
+            not change,
+            ClusterSubject(name),
+            seen=change or f"unchanged for {course.steady:g} s",
+            code="change-reverted",
         )
 
 

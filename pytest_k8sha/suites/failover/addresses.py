@@ -7,8 +7,10 @@ from functools import partial
 from itertools import combinations
 from typing import TYPE_CHECKING, TypeVar
 
+from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.address_ranges import NOUNS, AddressRange, Membership, Purpose
@@ -64,7 +66,7 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     answers, results = at_once({name: partial(read, overview.clusters[name]) for name in names}, PATIENCE), {}
     for name in names:
         if (answer := answers.get(name)) is None or isinstance(answer, Exception):
-            judge.unsure(f"cluster {name}", f"could not be read: {answer or f'no response within {PATIENCE:g} s'}")
+            judge.unsure(ClusterSubject(name), f"could not be read: {answer or f'no response within {PATIENCE:g} s'}")
         else:
             results[name] = answer
     return results
@@ -89,7 +91,7 @@ def check_connected_ranges(fleet_overview: Overview, federation_plan: Plan, judg
 
 def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan) -> None:
     for first, second in combinations(sorted(clusters), 2):
-        pair = f"clusters {first} and {second}"
+        pair = ObjectRef.for_name(f"clusters {first} and {second}")
         networks = list(_networks(clusters, first, second, plan))
         if not networks:
             judge.skip(pair, "no connection is known; declare one under `networks` in the federation plan")
@@ -149,7 +151,7 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
     ]
     judge.table("ranges", rows)
     for name, addressing in clusters.items():
-        label, nouns = f"cluster {name}", [NOUNS[purpose] for purpose in NOUNS if purpose in addressing.purposes]
+        label, nouns = ClusterSubject(name), [NOUNS[purpose] for purpose in NOUNS if purpose in addressing.purposes]
         if overlaps := address_ranges.overlaps_within(addressing.ranges):
             judge.bad(label, seen=_listed([f"the {a} overlaps the {b}" for a, b in overlaps]), code=_code(overlaps))
         elif addressing.invalid:
@@ -195,7 +197,13 @@ def judge_assigned(judge: Judge, services: Mapping[str, list[Object]], plan: Pla
                     problems["shared-address"] = f"{user} also has {socket}"
             users[socket].append((name, description))
         observation = "; ".join(problems.values()) or f"it has {', '.join(addresses) or 'a host name'}"
-        judge.that(not problems, description, seen=observation, code=cause_code("load-balancer-address", problems))
+        judge.that(
+            not problems,
+            description,
+            seen=observation,
+            code=cause_code("load-balancer-address", problems),
+            about=service,
+        )
     require(judge.findings, "load balancer with an address")
 
 
@@ -208,6 +216,7 @@ def judge_mistakes(judge: Judge, obj: Object, mistakes: Iterable[Mistake], clust
         seen="; ".join(mistake.message for mistake in errors) or "no rule found a mistake",
         remedy="; ".join(dict.fromkeys(mistake.remedy for mistake in errors)),
         code=",".join(sorted({mistake.code for mistake in errors})),
+        about=obj,
     )
 
 

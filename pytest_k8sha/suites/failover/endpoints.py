@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.one_shot import ask
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
@@ -46,6 +46,10 @@ class Endpoint:
     within: float
     order: dict[str, Any] | None = None
     problem: str = ""
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(self.name)
 
 
 @dataclass(frozen=True)
@@ -131,19 +135,15 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     """Checks that each endpoint returns the expected response every time."""
     for result in visits:
         if result.replies is None:
-            judge.unsure(result.endpoint.name, result.endpoint.problem)
+            judge.unsure(result.endpoint.ref, result.endpoint.problem)
             continue
         worst = result.replies.worst
-        outcome = f"{worst.outcome}{f': {worst.detail}' if worst.detail else ''}"
+        outcome = f"{worst.outcome}: {worst.detail}" if worst.detail else str(worst.outcome)
         if worst.outcome is Outcome.MISSED:
-            judge.unsure(result.endpoint.name, outcome)
+            judge.unsure(result.endpoint.ref, outcome)
         else:
-            judge.that(
-                worst.outcome is Outcome.OK,
-                result.endpoint.name,
-                seen=outcome,
-                code=f"endpoint-failed:{worst.outcome}",
-            )
+            code = f"endpoint-failed:{worst.outcome}"
+            judge.that(worst.outcome is Outcome.OK, result.endpoint.ref, seen=outcome, code=code)
 
 
 @check(
@@ -160,14 +160,14 @@ def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     inconclusive."""
     for result in visits:
         if result.replies is None or result.replies.worst.outcome is not Outcome.OK:
-            judge.unsure(result.endpoint.name, "its requests did not succeed, so no latency was measured")
+            judge.unsure(result.endpoint.ref, "its requests did not succeed, so no latency was measured")
             continue
         took, allowed = result.replies.latency, result.endpoint.within
         latencies = [reply.seconds for reply in result.replies]
         judge.measure(f"latency of {result.endpoint.name}", took, "s", min(latencies), max(latencies))
         judge.that(
             took <= allowed,
-            result.endpoint.name,
+            result.endpoint.ref,
             seen=f"answers in {1000 * took:.0f} ms, {1000 * allowed:.0f} ms allowed",
             code="latency-too-high",
         )

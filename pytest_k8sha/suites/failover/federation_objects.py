@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import condition, group_of, is_being_deleted
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.rules.workloads.results import require
 
@@ -49,20 +48,20 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
     objects = [obj for key in rules for obj in scope.objects(*key) if not is_being_deleted(obj)]
     require(objects, description)
     for obj in objects:
-        name, before = display_name(obj), len(judge.findings)
+        before = len(judge.findings)
         namespace = obj["metadata"].get("namespace", "")
         try:
             for problem in rules[group_of(obj), obj["kind"]](obj, scope):
                 if not isinstance(problem, Problem) and problem.severity == "note":
                     continue
                 message = str(problem) if isinstance(problem, Problem) else problem.message
-                judge.bad(name, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace)
+                judge.bad(obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace)
         except NoStatus as reason:
-            judge.unsure(name, str(reason))
+            judge.unsure(obj, str(reason))
         except Skipped as reason:
-            judge.skip(name, str(reason))
+            judge.skip(obj, str(reason))
         if len(judge.findings) == before:
-            judge.ok(name, "no problems found")
+            judge.ok(obj, "no problems found")
 
 
 def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, TransportError
-from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.model import ObjectRef, Verdict, nonce
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
@@ -178,15 +178,15 @@ def judge_time(
     judge: Judge, subject: str, arrival: Arrival, limit: float, code: str, *, note: str = "", remedy: str = ""
 ) -> bool:
     """Compares the time until a state was reached with its limit. Returns whether the state was reached at all."""
-    after = arrival.after
+    after, step = arrival.after, ObjectRef.for_name(subject)
     judge.measure(subject, after.hi if after.bounded else after.lo, "s", after.lo, after.hi if after.bounded else None)
     description = f"done after {after} s, {limit:g} s allowed"
     if not after.bounded:
         description = f"not done after {after.lo:.1f} s, {limit:g} s allowed: {arrival.lacks}{note}"
     if (verdict := arrival.verdict(limit)) is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, arrival.problem or description)
+        judge.unsure(step, arrival.problem or description)
     else:
-        judge.that(verdict is Verdict.PASSED, subject, seen=description, code=code, remedy=remedy)
+        judge.that(verdict is Verdict.PASSED, step, seen=description, code=code, remedy=remedy)
     return after.bounded
 
 

@@ -7,9 +7,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
 from pytest_k8sha.faults.probes.interval import Interval
@@ -79,7 +81,11 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
                 return
             for name, problem in _first_problem(sample, sample.difference).items():
                 if problem:
-                    judge.bad(f"{step} in cluster {name}", seen=f"it was right, and then {problem}", code="not-steady")
+                    judge.bad(
+                        ObjectRef.for_name(f"{step} in cluster {name}"),
+                        seen=f"it was right, and then {problem}",
+                        code="not-steady",
+                    )
 
 
 @trial(
@@ -234,13 +240,17 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
         for name, arrival in arrivals.items():
             subject = f"replacing a pod without the hub in cluster {name}"
             if judge_time(judge, subject, arrival, sample.plan.propagation.within, "needs-hub") and problems[name]:
-                judge.bad(subject, seen=f"the pod was replaced, and then {problems[name]}", code="not-steady")
+                judge.bad(
+                    ObjectRef.for_name(subject),
+                    seen=f"the pod was replaced, and then {problems[name]}",
+                    code="not-steady",
+                )
         began = sample.submit(placement, 2, runs=True)
         _judge_each(judge, sample, "a change after the hub's return", sample.difference, began, "hub-not-back")
         for name, uid in uids().items():
             if uid != before[name]:
                 judge.bad(
-                    f"cluster {name}",
+                    ClusterSubject(name),
                     seen="its Deployment was deleted during or after the outage of the hub",
                     code="recreated",
                 )

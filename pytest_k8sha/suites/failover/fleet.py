@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.identity import duplicates as twins
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import overview, table
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, minor
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
@@ -54,7 +56,7 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
     for status in fleet_state.sights:
         judge.that(
             status.answers,
-            _name(status),
+            _subject(status),
             seen=status.failure or f"responded; its UID is {status.uid or 'unknown'}",
             code="unreachable",
         )
@@ -78,12 +80,12 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, "version and latency"):
         delay = status.delay
         if delay is None:
-            judge.unsure(_name(status), "no latency was measured")
+            judge.unsure(_subject(status), "no latency was measured")
             continue
         judge.measure(f"latency of {status.name}", delay, "s", min(status.latency), max(status.latency))
         judge.that(
             delay <= SLOW,
-            _name(status),
+            _subject(status),
             seen=f"answers in {1000 * delay:.0f} ms, {1000 * SLOW:.0f} ms allowed",
             code="high-latency",
         )
@@ -109,7 +111,7 @@ def healthy(judge: Judge, fleet_state: Overview) -> None:
         summary = ", ".join(status.failing)
         judge.that(
             not status.failing,
-            _name(status),
+            _subject(status),
             seen=summary or "every check of /readyz and every system workload is healthy",
             code=cause_code("unhealthy-component", map(_component, status.failing)),
         )
@@ -134,14 +136,18 @@ def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
 def ready(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, NODES, has_problem=lambda s: s.not_ready):
         for node, transition in status.transitional.items():
-            judge.skip(f"Node {node} of {_name(status)}", f"it is not ready because it is {transition}")
+            judge.skip(
+                f"Node {node} of {_subject(status)}",
+                f"it is not ready because it is {transition}",
+                about=ObjectRef("Node", node),
+            )
         if not status.nodes:
-            judge.unsure(_name(status), f"it has no {'ready ' if status.transitional else ''}node")
+            judge.unsure(_subject(status), f"it has no {'ready ' if status.transitional else ''}node")
             continue
         summary = f"{len(status.not_ready)} of {len(status.nodes)} nodes are not ready: {', '.join(status.not_ready)}"
         judge.that(
             not status.not_ready,
-            _name(status),
+            _subject(status),
             seen=summary if status.not_ready else f"{len(status.nodes)} nodes are ready",
             code=cause_code("node-not-ready", status.not_ready),
         )
@@ -165,12 +171,12 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, ""):
         if status.ends is None:
-            judge.skip(_name(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
+            judge.skip(_subject(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
             continue
         summary = (
             f"the {status.credentials} expires in {(status.ends - now) / 3600:.1f} h, {SOON / 3600:.0f} h are required"
         )
-        judge.that(status.ends - now >= SOON, _name(status), seen=summary, code="credentials-expire")
+        judge.that(status.ends - now >= SOON, _subject(status), seen=summary, code="credentials-expire")
 
 
 @check(
@@ -193,10 +199,10 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, "certificate"):
         if status.serves is None:
-            judge.skip(_name(status), "the connection does not use TLS")
+            judge.skip(_subject(status), "the connection does not use TLS")
             continue
         summary = f"its certificate expires in {(status.serves - now) / 3600:.1f} h, {SOON / 3600:.0f} h are required"
-        judge.that(status.serves - now >= SOON, _name(status), seen=summary, code="certificate-expires")
+        judge.that(status.serves - now >= SOON, _subject(status), seen=summary, code="certificate-expires")
 
 
 @check(
@@ -223,7 +229,7 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
         summary = f"lacks what other contexts have: {', '.join(missing)}"
         judge.that(
             not missing,
-            _name(status),
+            _subject(status),
             seen=summary if missing else "has every permission that another context has",
             code=cause_code("missing-permission", missing),
         )
@@ -245,12 +251,12 @@ def check_load_balancers(fleet_overview: Overview, judge: Judge) -> None:
 def addressed(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, "load balancers"):
         if not status.balancers:
-            judge.skip(_name(status), "it has no load balancer")
+            judge.skip(_subject(status), "it has no load balancer")
             continue
         summary = f"no address: {', '.join(status.addressless)}"
         judge.that(
             not status.addressless,
-            _name(status),
+            _subject(status),
             seen=summary if status.addressless else f"{status.balancers} have an address",
             code=cause_code("load-balancer-pending", status.addressless),
         )
@@ -277,7 +283,7 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
         measured = [status for status in statuses if resource in status.share]
         for status in statuses:
             if status not in measured:
-                judge.unsure(_name(status), f"its nodes report no allocatable {resource}")
+                judge.unsure(_subject(status), f"its nodes report no allocatable {resource}")
         _require_two_clusters(measured)
         low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
         most, least = high.share[resource], low.share[resource]
@@ -288,6 +294,7 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
             seen=summary,
             name=resource,
             code="unbalanced-requests",
+            about=ObjectRef.for_name(resource),
         )
 
 
@@ -312,12 +319,12 @@ def current(judge: Judge, fleet_state: Overview) -> None:
         if status.speaks:
             statuses.append(status)
         else:
-            judge.unsure(_name(status), f"its version cannot be read: {status.spoken!r}")
+            judge.unsure(_subject(status), f"its version cannot be read: {status.spoken!r}")
     _require_two_clusters(statuses)
     newest = max(statuses, key=lambda s: s.speaks)
     for status in statuses:
         summary = f"serves {status.spoken}, and {newest.name} {newest.spoken}"
-        judge.that(newest.speaks - status.speaks <= 1, _name(status), seen=summary, code="api-server-version-skew")
+        judge.that(newest.speaks - status.speaks <= 1, _subject(status), seen=summary, code="api-server-version-skew")
 
 
 @check(
@@ -339,11 +346,11 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
         summary = ", ".join(f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items())
         versions_known = minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
         if not versions_known and not status.misfits:
-            judge.unsure(_name(status), "the API server, or a kubelet, reports no version")
+            judge.unsure(_subject(status), "the API server, or a kubelet, reports no version")
             continue
         judge.that(
             not status.misfits,
-            _name(status),
+            _subject(status),
             seen=f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}",
             code="kubelet-version-skew",
         )
@@ -370,7 +377,7 @@ def distinct(judge: Judge, fleet_state: Overview) -> None:
         other = duplicates.get(status.name)
         judge.that(
             other is None,
-            _name(status),
+            _subject(status),
             seen=f"is the same cluster as {other}" if other else f"is {status.uid}",
             code="duplicate-cluster",
         )
@@ -386,8 +393,8 @@ def _component(failure: str) -> str:
     return failure.removeprefix("readyz: ").partition(":")[0].rpartition(" ")[2]
 
 
-def _name(status: ClusterStatus) -> str:
-    return f"cluster {status.name}"
+def _subject(status: ClusterStatus) -> ClusterSubject:
+    return ClusterSubject(status.name)
 
 
 def readable_clusters(
@@ -397,11 +404,11 @@ def readable_clusters(
     inconclusive, with the reason."""
     for status in fleet_state.sights:
         if not status.answers:
-            judge.unsure(_name(status), f"did not answer: {status.failure}")
+            judge.unsure(_subject(status), f"did not answer: {status.failure}")
             continue
         unread = [status.unread[part] for part in parts if part in status.unread]
         if unread and not has_problem(status):
-            judge.unsure(_name(status), f"could not be read: {unread[0]}")
+            judge.unsure(_subject(status), f"could not be read: {unread[0]}")
         else:
             yield status
 

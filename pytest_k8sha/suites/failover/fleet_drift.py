@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import drift
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.fleet import cause_code, readable_clusters
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, SetPlan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.rules.judge import Judge
@@ -43,6 +45,7 @@ def without_drift(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
 
 
 def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
+    object_set = ObjectRef.for_name(f"set {set_plan.name}")
     reachable = {
         status.name: fleet_state.clusters[status.name]
         for status in readable_clusters(judge, fleet_state, "")
@@ -50,29 +53,29 @@ def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dic
     }
     read = drift.gather(reachable, set_plan.wanted, set_plan.namespace, set_plan.labels)
     for name, problem in read.problems.items():
-        judge.unsure(f"set {set_plan.name} in {name}", str(problem))
+        judge.unsure(ObjectRef.for_name(f"{object_set} in {name}"), str(problem))
     if len(read.objects) < 2:
-        judge.unsure(f"set {set_plan.name}", "fewer than two clusters could be read")
+        judge.unsure(object_set, "fewer than two clusters could be read")
         return []
     try:
         differences = drift.compare(read.objects, set_plan.meant)
     except Inconclusive as error:
-        judge.unsure(f"set {set_plan.name}", str(error))
+        judge.unsure(object_set, str(error))
         return []
     for override in drift.idle(read.objects, set_plan.meant):
-        judge.unsure(f"set {set_plan.name}", f"the override {override} matches no object")
+        judge.unsure(object_set, f"the override {override} matches no object")
     first = next(iter(read.objects))
     for name, objects in read.objects.items():
-        details_by_subject: dict[str, list[drift.Difference]] = {}
+        by_object: dict[Key, list[drift.Difference]] = {}
         for difference in differences:
             if difference.cluster == name:
-                details_by_subject.setdefault(difference.subject, []).append(difference)
-        for subject, details in details_by_subject.items():
+                by_object.setdefault(difference.key, []).append(difference)
+        for key, details in by_object.items():
             code = cause_code("object-differs", (detail.path or detail.how for detail in details))
-            judge.bad(f"{subject} in {name}", seen="; ".join(detail.seen for detail in details), code=code)
-        if not details_by_subject:
+            description = "; ".join(detail.seen for detail in details)
+            judge.bad(f"{details[0].subject} in {name}", seen=description, code=code, about=key)
+        if not by_object:
             judge.ok(
-                f"set {set_plan.name} in {name}",
-                f"{len(objects)} objects" + (f", as in {first}" if name != first else ""),
+                f"{object_set} in {name}", f"{len(objects)} objects" + (f", as in {first}" if name != first else "")
             )
     return [{"set": set_plan.name, **difference.as_dict()} for difference in differences]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.faults.meshes.callers import summary
 from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes import thresholds
@@ -100,7 +100,7 @@ def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: 
         thresholds.within(judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit)
     else:
         observation = f"after {limit:g} s, requests still did not all go to pod {server}: {summary(replies)}"
-        judge.bad(subject, seen=observation, code="traffic-not-moved")
+        judge.bad(ObjectRef.for_name(subject), seen=observation, code="traffic-not-moved")
     return bool(latest)
 
 

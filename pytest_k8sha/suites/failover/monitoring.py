@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.monitoring import cluster_loss
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import check
@@ -48,13 +50,13 @@ def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
         if (age := ages.seconds.get(cluster.value)) is None:
             values = ", ".join(sorted(filter(None, ages.seconds))[:10]) or "none"
             problem = f"the server has no current data with {plan.label}={cluster.value}; values with data: {values}"
-            judge.bad(f"cluster {name}", seen=problem, code="no-data")
+            judge.bad(ClusterSubject(name), seen=problem, code="no-data")
         else:
             judge.measure(f"age of the data of {name}", round(age, 2), "s")
             description = f"its newest sample is {age:.1f} s old, and {limit:g} s are allowed"
-            judge.that(age <= limit, f"cluster {name}", seen=description, code="stale-data")
+            judge.that(age <= limit, ClusterSubject(name), seen=description, code="stale-data")
     for warning in ages.warnings:
-        judge.unsure(plan.server.url, f"the response may be incomplete: {warning}")
+        judge.unsure(ObjectRef.for_name(plan.server.url), f"the response may be incomplete: {warning}")
 
 
 @check(
@@ -73,15 +75,15 @@ def check_lost_cluster(monitoring: Monitoring, judge: Judge) -> None:
         raise NotEvaluated("the monitoring plan defines the loss of no cluster", remedy=remedy)
     for name, cluster in clusters.items():
         if cluster.loss is None:
-            judge.skip(f"cluster {name}", "the monitoring plan does not define its loss")
+            judge.skip(ClusterSubject(name), "the monitoring plan does not define its loss")
             continue
         record = cluster_loss.lose(monitoring.clusters[name], cluster, monitoring.plan, monitoring.folder)
-        judge_loss(judge, f"cluster {name}", record, monitoring.plan.objectives)
+        judge_loss(judge, ClusterSubject(name), record, monitoring.plan.objectives)
         if not record.time_to_data().bounded:  # another fault would leave two clusters unmonitored
             raise Inconclusive(f"the data of {name} did not return, so no further cluster was taken away")
 
 
-def judge_loss(judge: Judge, subject: str, record: LossRecord, objectives: Objectives) -> None:
+def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, objectives: Objectives) -> None:
     last, fired = record.during[-1], record.time_to_alert()
     # A sample that is scraped while the fault is injected may arrive later, but none is scraped afterwards.
     if last.has_data_after((record.lost.hi + last.start) / 2):
@@ -95,7 +97,9 @@ def judge_loss(judge: Judge, subject: str, record: LossRecord, objectives: Objec
         return
     names = ", ".join(sorted({alert.name for alert in record.raised}))
     remedy = "shorten the rule's `for`, the interval of its group, or the range in its expression"
-    within(judge, f"{subject}: until {names} fires", fired, objectives.fires, remedy, name=subject, code="alert-late")
+    within(
+        judge, f"{subject}: until {names} fires", fired, objectives.fires, remedy, name=str(subject), code="alert-late"
+    )
     if last.alerts is None:
         judge.unsure(subject, f"the alerts could not be read at the end of its loss: {'; '.join(last.rule_errors)}")
     elif not record.loss_alerts(last):
@@ -105,7 +109,7 @@ def judge_loss(judge: Judge, subject: str, record: LossRecord, objectives: Objec
         ("its data returns", record.time_to_data(), "check why its monitoring does not reconnect", "data-stays-away"),
         (f"{names} ends", record.time_to_resolve(), "check the rule's range and `keep_firing_for`", "alert-stays"),
     ):
-        within(judge, f"{subject}: until {event}", duration, objectives.ends, remedy, name=subject, code=code)
+        within(judge, f"{subject}: until {event}", duration, objectives.ends, remedy, name=str(subject), code=code)
 
 
 def _describe_silence(record: LossRecord) -> str:
@@ -160,16 +164,26 @@ def check_rules(monitoring: Monitoring, judge: Judge) -> None:
             reason = f"the global server has not loaded it; to ask the cluster's own, set clusters.{name}.server"
             _judge_loaded(judge, declared, loaded[plan.server], f" on {name}", skip_reason=reason)
     if not everywhere:
-        judge.bad(plan.server.url, seen="no server has a rule", remedy="load the alerting rules", code="no-rules")
+        judge.bad(
+            ObjectRef.for_name(plan.server.url),
+            seen="no server has a rule",
+            remedy="load the alerting rules",
+            code="no-rules",
+        )
 
 
 def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> list[LoadedRule]:
     client = server.connect()
     rules = client.rules()
     if problem := client.reload_problem():
-        judge.bad(server.url, seen=problem, remedy="see its log for the invalid file", code="reload-failed")
+        judge.bad(
+            ObjectRef.for_name(server.url),
+            seen=problem,
+            remedy="see its log for the invalid file",
+            code="reload-failed",
+        )
     for rule, missing in zip(rules, client.missing_series(rules, plan.rules.history, plan.rules.optional), strict=True):
-        subject = f"rule {rule.group}/{rule.name} of {server.url}"
+        subject = ObjectRef.for_name(f"rule {rule.group}/{rule.name} of {server.url}")
         if rule.error:
             judge.bad(subject, seen=f"it fails: {rule.error}", remedy="correct its expression", code="rule-fails")
         elif certain := [series.reason for series in missing if series.is_certain]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.one_shot import ask
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
@@ -49,6 +50,13 @@ class ResolvedName:
     problem: str = ""
     silent: bool = False
 
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(f"{self.host} @{self.asked}")
+
+    def __str__(self) -> str:
+        return f"{self.host} asked by {self.asked}"
+
 
 def resolve_services(plan: Plan) -> list[ResolvedName]:
     """Resolves the name of each declared service: with each cluster's name server, or with this machine's resolver if
@@ -72,11 +80,8 @@ def resolve_services(plan: Plan) -> list[ResolvedName]:
         results = [replies.worst for replies in (v4, v6)]
         addresses = tuple(a for result in results if result.raw for a in result.raw["addresses"])
         unclear = next(filter(None, map(_unclear, results)), "")
-        resolved_names.append(
-            ResolvedName(
-                service, host, name, addresses, unclear or ("" if addresses else results[0].detail), bool(unclear)
-            )
-        )
+        problem = unclear or ("" if addresses else results[0].detail)
+        resolved_names.append(ResolvedName(service, host, name, addresses, problem, bool(unclear)))
     return resolved_names
 
 
@@ -160,15 +165,14 @@ def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedNam
     if not dns_names:
         raise NotEvaluated("no service with a name is declared", remedy="declare `services` in the federation plan")
     for resolved in dns_names:
-        subject = f"{resolved.host} asked by {resolved.asked}"
         if resolved.problem:
             if resolved.silent:
-                judge.unsure(subject, f"no clear answer: {resolved.problem}")
+                judge.unsure(resolved, f"no clear answer: {resolved.problem}")
             else:
                 judge.bad(
-                    subject,
+                    resolved,
                     seen=f"does not resolve: {resolved.problem}",
-                    name=f"{resolved.host} @{resolved.asked}",
+                    name=resolved.ref.name,
                     code="name-not-resolved",
                 )
         if not resolved.addresses:
@@ -178,18 +182,18 @@ def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedNam
         if service.addresses:
             judge.that(
                 set(resolved.addresses) <= set(service.addresses),
-                subject,
+                resolved,
                 seen=f"resolves to {address_list}",
-                name=f"{resolved.host} @{resolved.asked}",
+                name=resolved.ref.name,
                 code="unexpected-address:" + ",".join(sorted(set(resolved.addresses) - set(service.addresses))),
             )
         elif service.object:
-            _judge_owner(judge, fleet_state, resolved, subject)
+            _judge_owner(judge, fleet_state, resolved)
         else:
-            judge.unsure(subject, f"resolves to {address_list}; the plan gives no `object` or `addresses`")
+            judge.unsure(resolved, f"resolves to {address_list}; the plan gives no `object` or `addresses`")
 
 
-def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName, subject: str) -> None:
+def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) -> None:
     """Checks which cluster owns each address, by reading the service's object in each cluster."""
     owners: dict[str, list[str]] = {}
     allowed = resolved.service.clusters or [status.name for status in fleet_state.sights]
@@ -208,22 +212,22 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName, su
         description = ", ".join(f"{a} of {' and '.join(owners[a])}" for a in resolved.addresses)
         if any({*owners[a]} - {*allowed} for a in resolved.addresses):  # for example, overlapping networks
             judge.unsure(
-                subject, f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
+                resolved, f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}"
             )
         else:
-            judge.ok(subject, f"resolves to {description}")
+            judge.ok(resolved, f"resolves to {description}")
         return
     unknown = [name for name in allowed if name in unreadable]
     if unknown and not any(a in owners for a in foreign):
         judge.unsure(
-            subject,
+            resolved,
             f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}",
         )
         return
     description = ", ".join(f"{a} of {' and '.join(owners.get(a, ['no cluster of the fleet']))}" for a in foreign)
     judge.bad(
-        subject,
+        resolved,
         seen=f"resolves to {description}; expected {resolved.service.object} of {' or '.join(allowed)}",
-        name=f"{resolved.host} @{resolved.asked}",
+        name=resolved.ref.name,
         code="unexpected-address:" + ",".join(sorted(foreign)),
     )

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import parts
 from pytest_k8sha.faults.probes.interval import Interval
@@ -140,6 +140,7 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
             seen=f"{trial.second} never took over: it {no_requests} of users",
             name="mechanism",
             code="no-failover",
+            about=ObjectRef.for_name("mechanism"),
         )
     if trial.given:
         within(
@@ -178,7 +179,7 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     require_ledger(trial.no_ledger)
     during_fault = {f"users, while {trial.first} was lost": trial.away} if trial.away else {}
     if trial.given and not during_fault:
-        judge.unsure("the data", f"users could not read their data while {trial.first} was down")
+        judge.unsure(ObjectRef.for_name("the data"), f"users could not read their data while {trial.first} was down")
     for clients, loss in {**during_fault, **require_losses(trial)}.items():
         judge.measure(f"writes acknowledged to {clients}", loss.acknowledged, "writes")
         judge.measure(f"writes lost of {clients}", len(loss.lost), "writes")
@@ -190,6 +191,7 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
             remedy="no rollback explains this: check the replication between the members",
             name=clients,
             code="data-altered",
+            about=ObjectRef.for_name(clients),
         )
         within(
             judge,
@@ -222,7 +224,9 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     have been a failure."""
     if not trial.recovery().bounded:
         judge.bad(
-            "users", seen="they were not served again, so their errors are unbounded", code="service-not-restored"
+            ObjectRef.for_name("users"),
+            seen="they were not served again, so their errors are unbounded",
+            code="service-not-restored",
         )
         return
     end = trial.fault.start + goals.window
@@ -238,9 +242,13 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
             case Verdict.PASSED:
                 judge.ok(operation, summary)
             case Verdict.FAILED:
-                judge.bad(operation, seen=f"{summary}; the limit is {goals.errors:g} %", code="error-rate-too-high")
+                judge.bad(
+                    ObjectRef.for_name(operation),
+                    seen=f"{summary}; the limit is {goals.errors:g} %",
+                    code="error-rate-too-high",
+                )
             case _:
-                judge.unsure(operation, f"{summary}: too many samples were missed to tell")
+                judge.unsure(ObjectRef.for_name(operation), f"{summary}: too many samples were missed to tell")
 
 
 @check(
@@ -263,9 +271,9 @@ def check_fencing(request: Any, judge: Judge) -> None:
         except NotEvaluated as error:
             # A network partition is the main cause of split brain, so the check is inconclusive without one.
             report = judge.unsure if part is cluster_faults.PATH else judge.skip
-            report(part.title, str(error))
+            report(ObjectRef.for_name(part.title), str(error))
         except K8shaError as error:
-            judge.unsure(part.title, str(error))
+            judge.unsure(ObjectRef.for_name(part.title), str(error))
 
 
 def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
@@ -279,12 +287,15 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     # The last write before the failback shows which member has lost the write role since.
     parts = {"": during_fault, when: acks[max(0, len(during_fault) - 1) :]}
     if len({ack.member for ack in acks}) < 2:
-        judge.unsure(trial.title, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}")
+        judge.unsure(
+            ObjectRef.for_name(trial.title),
+            f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}",
+        )
         return
     for member, answers in (trial.late or {trial.first: 0}).items():
         if not answers:
             judge.unsure(
-                trial.title,
+                ObjectRef.for_name(trial.title),
                 f"no client wrote to {member} directly after it lost the write role, so a second writer may "
                 f"have gone unnoticed; set members.{member}.url to its direct URL",
             )
@@ -295,6 +306,7 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
         seen=broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}",
         name=name,
         code="split-brain",
+        about=ObjectRef.for_name(name or trial.title),
     )
 
 
@@ -318,13 +330,17 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     loss, users = require_losses(trial)["users"], trial.acks["users"]
     standby_writes = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
     if not standby_writes:
-        judge.unsure("failback", f"no member took over from {trial.first}, so there was no failback")
+        judge.unsure(
+            ObjectRef.for_name("failback"), f"no member took over from {trial.first}, so there was no failback"
+        )
         return
     failback = trial.returned
     since = failback.fault.start if failback else max(standby_writes.values())
     primary_writes = [ack for ack in users if ack.member == trial.first and ack.invoked > since]
     if not failback and not primary_writes:
-        judge.unsure("failback", f"{trial.first} is reported as active, but accepted no further user write")
+        judge.unsure(
+            ObjectRef.for_name("failback"), f"{trial.first} is reported as active, but accepted no further user write"
+        )
         return
     judge.that(
         bool(primary_writes),
@@ -332,6 +348,7 @@ def data_kept(judge: Judge, trial: Trial) -> None:
         seen=f"acknowledged {len(primary_writes)} writes",
         name=trial.first,
         code="no-writes-after-failback",
+        about=ObjectRef.for_name(trial.first),
     )
     lost_writes = sorted(standby_writes.keys() & {*loss.lost, *loss.corrupt})
     summary = f"{len(lost_writes)} of {len(standby_writes)} writes are lost"
@@ -343,6 +360,7 @@ def data_kept(judge: Judge, trial: Trial) -> None:
         remedy=remedy,
         name="ledger",
         code="writes-lost-in-failback",
+        about=ObjectRef.for_name("ledger"),
     )
     if failback and failback.refused:
         judge.skip("the order", f"the mechanism refused the failback, so a switch was used: {failback.refused}")

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.one_shot import TIMEOUT, Replies, Reply
 from pytest_k8sha.faults.probes.pod_requests import Relayed
@@ -86,17 +86,17 @@ def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[Se
         try:
             answers, control_problem = future.result()
         except K8shaError as error:
-            judge.unsure(f"pods of {name}", str(error))
+            judge.unsure(ObjectRef.for_name(f"pods of {name}"), str(error))
             continue
         proved = judge.control(not control_problem, f"a pod of {name} connects to {KNOWN} ({control_problem})")
         for answer in answers:
-            subject = f"{answer.name} from a pod of {name}"
+            subject, ref = f"{answer.name} from a pod of {name}", ObjectRef.for_name(f"{answer.name} from {name}")
             if answer.well:
-                judge.ok(subject, answer.seen)
+                judge.ok(subject, answer.seen, about=ref)
             elif answer.well is None or not proved:
-                judge.unsure(subject, answer.seen)
+                judge.unsure(subject, answer.seen, about=ref)
             else:
-                judge.bad(subject, seen=answer.seen, name=f"{answer.name} from {name}", code="service-unreachable")
+                judge.bad(subject, seen=answer.seen, name=ref.name, code="service-unreachable", about=ref)
 
 
 def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Answer], str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.failover.scenarios import scenarios
 from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
 from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO
@@ -61,7 +62,8 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
     terms = writer_terms([ack for ack in trial.acks["users"] if ack.settled < before])
     if len(terms) < 2:
         judge.unsure(
-            "the first failover", f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
+            ObjectRef.for_name("the first failover"),
+            f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time",
         )
         return
     if len(terms) > 2:
@@ -72,11 +74,12 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
             f"and {objectives.calm:g} s of cooldown are required",
             name="mechanism",
             code="failover-flapping",
+            about=ObjectRef.for_name("mechanism"),
         )
         return
     if trial.held < SECOND_FAULT_RATIO:
         judge.unsure(
-            "a second failover",
+            ObjectRef.for_name("a second failover"),
             f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell",
         )
         return
@@ -109,9 +112,16 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     reply = trial.refused or trial.failed or "the mechanism accepted the command"
     summary = f"{len(moved_writes)} were {'answered' if trial.no_ledger else 'acknowledged'} there; {reply}"
     if trial.failed and not moved_writes:
-        judge.unsure(requests, f"cannot tell whether the command was refused: {trial.failed}")
+        judge.unsure(ObjectRef.for_name(requests), f"cannot tell whether the command was refused: {trial.failed}")
     else:
-        judge.that(not moved_writes, requests, seen=summary, name=trial.second, code="switched-to-unhealthy-member")
+        judge.that(
+            not moved_writes,
+            requests,
+            seen=summary,
+            name=trial.second,
+            code="switched-to-unhealthy-member",
+            about=ObjectRef.for_name(trial.second),
+        )
     within(
         judge,
         f"users, when {trial.second} was ordered to serve",
@@ -154,7 +164,13 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Checks that an accepted switchover moves every user in time and loses nothing. A user whom the primary still
     serves after the allowed pause has not been moved."""
     if problem := trial.refused or trial.failed:
-        judge.bad("the order", seen=f"it was not accepted: {problem}", name="mechanism", code="switchover-refused")
+        judge.bad(
+            "the order",
+            seen=f"it was not accepted: {problem}",
+            name="mechanism",
+            code="switchover-refused",
+            about=ObjectRef.for_name("mechanism"),
+        )
         return
     if trial.shared:
         _require_standby(trial)
@@ -175,7 +191,10 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         if trial.shared and members is reads:
             judge.skip(clients, f"the plan gives {trial.first} a share of the reads, whichever member serves")
         elif trial.by_status and members and moved_count == len(members):
-            judge.unsure(clients, f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}")
+            judge.unsure(
+                ObjectRef.for_name(clients),
+                f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}",
+            )
         elif members:
             judge.that(
                 moved_count == len(members),
@@ -183,9 +202,13 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
                 seen=summary,
                 name="users",
                 code="readers-not-switched" if "reads" in description else "writers-not-switched",
+                about=ObjectRef.for_name("users"),
             )
         else:
-            judge.unsure(clients, f"no user got a response between the pause of {goals.pause:g} s and the failback")
+            judge.unsure(
+                ObjectRef.for_name(clients),
+                f"no user got a response between the pause of {goals.pause:g} s and the failback",
+            )
     within(judge, "the pause for users", trial.recovery(), goals.pause, name="users")
     if trial.no_ledger:
         skip_data_loss(judge, trial)
@@ -197,4 +220,5 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
             seen=str(loss),
             name=clients,
             code="data-altered" if loss.altered else "writes-lost",
+            about=ObjectRef.for_name(clients),
         )

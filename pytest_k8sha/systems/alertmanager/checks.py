@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, monitor
@@ -46,13 +47,13 @@ def check_notifications(alerts: Alerts, cluster_lost: Trial, judge: Judge) -> No
 def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) -> None:
     """Checks that each alert is inactive before the fault, notifies a receiver in time, and resolves afterwards."""
     for name, expected in alarm.plan.expected.items():
-        before = alarm.before(loss)
+        alert, before = ObjectRef.for_name(name), alarm.before(loss)
         if before is None:
             last = next((poll.problem for poll in reversed(alarm.looks) if poll.problem), "the alerts were never read")
-            judge.unsure(name, f"cannot tell whether it was inactive before the fault: {last}")
+            judge.unsure(alert, f"cannot tell whether it was inactive before the fault: {last}")
         elif before.alerts[name]:
             judge.bad(
-                name,
+                alert,
                 seen="it fired while the cluster was healthy",
                 remedy="an alert that always fires cannot signal an outage: correct its expression",
                 code="alert-fires-when-healthy",
@@ -60,7 +61,7 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
         else:
             notified, fired = alarm.told(name, loss), alarm.fired(name, loss)
             if fired and not notified.bounded:
-                _report_missing_notification(judge, name, fired, alarm.hushed(name, fired))
+                _report_missing_notification(judge, alert, fired, alarm.hushed(name, fired))
                 continue
             within(
                 judge,
@@ -74,7 +75,7 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
             before_restore = alarm.before(restored)
             if notified.bounded and before_restore and not before_restore.alerts[name]:
                 judge.bad(
-                    name,
+                    alert,
                     seen="it was resolved while the cluster was still down",
                     remedy=_EARLY_RESOLVE_REMEDY,
                     code="alert-resolves-early",
@@ -92,22 +93,22 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
                 )
 
 
-def _report_missing_notification(judge: Judge, name: str, fired: Look, suppression: str) -> None:
+def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, suppression: str) -> None:
     """Reports an alert that fired without a confirmed notification."""
     if suppression:
         judge.bad(
-            name,
+            alert,
             seen=f"it fired, and no receiver was notified: {suppression}",
             remedy="correct the silence or the route",
             code="notification-suppressed",
         )
     elif fired.uncounted:
-        judge.unsure(name, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}")
+        judge.unsure(alert, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}")
     elif fired.peers > 1:
-        judge.unsure(name, f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver")
+        judge.unsure(alert, f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver")
     else:
         judge.bad(
-            name,
+            alert,
             seen="it fired, and no receiver was notified: no notification has been delivered since then",
             remedy="see Alertmanager's log, the receiver's address, and `group_wait` and the time intervals of the "
             "route",
@@ -141,12 +142,13 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
     rules, silences, receivers = source.rules(), source.silences(), source.receivers()
     judge.that(
         bool(receivers),
-        "Prometheus",
+        ObjectRef.for_name("Prometheus"),
         seen=f"sends to {', '.join(receivers) or 'no Alertmanager'}",
         remedy="name one under alerting.alertmanagers",
         code="no-alertmanager",
     )
     for name, expected in plan.expected.items():
+        alert = ObjectRef.for_name(name)
         same_name = [(rule, _static_labels(rule)) for rule in rules if rule.name == name]
         # Alerts inherit their rule's labels, so a rule with another value is about another cluster.
         matching = [
@@ -157,7 +159,7 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
         if not matching:
             other_labels = f"; {len(same_name)} of this name have other labels" if same_name else ""
             problem = f"Prometheus has no such rule among {len(rules)}{other_labels}"
-            judge.bad(name, seen=problem, remedy="load the file that has it", code="alert-rule-missing")
+            judge.bad(alert, seen=problem, remedy="load the file that has it", code="alert-rule-missing")
         for rule, static in matching:
             # The labels of the series appear only when the alert fires, so use those from the plan.
             labels = {"alertname": name, **static, **expected.labels}
@@ -166,27 +168,27 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
             maybe_silenced = next((silence.said for silence, hit in matches if hit is None), "")
             if rule.health == "err":
                 judge.bad(
-                    name, seen=f"its rule fails: {rule.problem}", remedy="fix its expression", code="alert-rule-error"
+                    alert, seen=f"its rule fails: {rule.problem}", remedy="fix its expression", code="alert-rule-error"
                 )
             elif rule.wait > expected.fires:
                 judge.bad(
-                    name,
+                    alert,
                     seen=f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total",
                     code="alert-rule-too-slow",
                 )
             elif silenced:
                 judge.bad(
-                    name,
+                    alert,
                     seen=f"a silence matches it, {silenced}",
                     remedy="expire the silence, or narrow it",
                     code="alert-silenced",
                 )
             elif maybe_silenced:
-                judge.unsure(name, f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}")
+                judge.unsure(alert, f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}")
             elif rule.health != "ok":
-                judge.unsure(name, "its rule has not been evaluated yet")
+                judge.unsure(alert, "its rule has not been evaluated yet")
             else:
-                judge.ok(name, f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it")
+                judge.ok(alert, f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it")
 
 
 def _static_labels(rule: Rule) -> dict[str, str]:

@@ -14,7 +14,7 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.inventory import is_judged
-from pytest_k8sha.rules.workloads.model import age, subject
+from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
@@ -74,7 +74,7 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
     except ApiError as error:
         for (database,) in databases.values():
             judge.add(_archiving(database))
-            judge.unsure(subject(database), f"cannot list its Backups and ScheduledBackups: {error}")
+            judge.unsure(database, f"cannot list its Backups and ScheduledBackups: {error}")
         schedules = {}
     else:
         for key, (database,) in databases.items():

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, condition, value_at
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.objects import subject
@@ -104,14 +105,10 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     for obj in objects:
         synced = condition(obj, "Synced")
         if synced.get("status") in {"True", "False"}:
-            details = ": ".join(
-                filter(
-                    None, [f"Synced is {synced['status']}", synced.get("reason"), redact_text(synced.get("message"))]
-                )
-            )
-            judge.that(synced["status"] == "True", subject(obj), seen=details, code="not-synced")
+            parts = [f"Synced is {synced['status']}", synced.get("reason"), redact_text(synced.get("message"))]
+            judge.that(synced["status"] == "True", obj, seen=": ".join(filter(None, parts)), code="not-synced")
         else:
-            judge.unsure(subject(obj), "the connect injector has not reported whether it is synced")
+            judge.unsure(obj, "the connect injector has not reported whether it is synced")
 
 
 @check(
@@ -134,7 +131,12 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
         raise NotEvaluated("there is no mesh gateway, and no entry needs one")
     ready = sum(ready_replicas(cluster, gateway) for gateway in gateways)
     observation = f"{ready} ready" if gateways else f"there is none, but {subject(users[0])} needs one"
-    judge.that(ready >= 2, "mesh gateways of Consul", seen=observation, code="one-gateway" if ready else "no-gateway")
+    judge.that(
+        ready >= 2,
+        ObjectRef.for_name("mesh gateways of Consul"),
+        seen=observation,
+        code="one-gateway" if ready else "no-gateway",
+    )
 
 
 def _is_mesh_gateway(template: Object) -> bool:

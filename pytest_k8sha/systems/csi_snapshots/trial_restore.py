@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import helper_pod
@@ -57,7 +57,7 @@ def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None
         try:
             volumes.compare(judge, subject, plan, *attempt(cluster, plan))
         except K8shaError as error:
-            judge.unsure(subject, str(error))
+            judge.unsure(subject, str(error), about=ObjectRef(CLAIM, plan.claim, plan.namespace))
 
 
 def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:

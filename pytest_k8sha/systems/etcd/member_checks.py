@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.etcd import judge_voters, look
@@ -69,7 +70,7 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
                 problems.append(f"its member list differs: {', '.join(m.name or m.id for m in reply.members)}")
         yield Finding.that(
             not problems,
-            reply,
+            ObjectRef.for_name(str(reply)),
             "; ".join(problems) or _describe(reply),
             rule=rule,
             remedy="read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`",
@@ -78,13 +79,10 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
     answering = {reply.status.member for reply in looks if reply.status}
     for member in members.values():
         if member.id not in answering and all(reply.status for reply in looks):
-            reason = (
-                "it never started"
-                if not member.name
-                else f"there is no answer at {', '.join(member.client_urls) or 'it'}"
-            )
+            urls = ", ".join(member.client_urls) or "it"
+            reason = f"there is no answer at {urls}" if member.name else "it never started"
             yield Finding.failed(
-                f"etcd member {member.name or member.id}",
+                ObjectRef.for_name(f"etcd member {member.name or member.id}"),
                 f"it is in the list of members{' as a learner' if member.learner else ''}, and {reason}",
                 rule=rule,
                 remedy=(
@@ -98,7 +96,9 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
 def _describe(reply: Look) -> str:
     status = reply.status
     assert status is not None  # noqa: S101 - a member without a status has a problem
-    role = "leader" if status.leader == status.member else "learner" if status.learner else "follower"
+    role = "learner" if status.learner else "follower"
+    if status.leader == status.member:
+        role = "leader"
     return f"{status.version}, {role} in term {status.term}, index {status.index}"
 
 
@@ -148,8 +148,9 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
     active_alarms = {(member, alarm) for reply in looks for member, alarm in reply.alarms or ()}
     alarms_known = any(reply.alarms is not None for reply in looks)
     for reply in looks:
+        subject = ObjectRef.for_name(str(reply))
         if reply.status is None:
-            yield Finding.skipped(reply, f"it does not answer (see AVL-ETC-001): {reply.problem}")
+            yield Finding.skipped(subject, f"it does not answer (see AVL-ETC-001): {reply.problem}")
             continue
         status = reply.status
         quota = status.quota or 2 * 2**30
@@ -162,11 +163,13 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
         if share >= NEARLY_FULL:
             problems.append(f"{usage}: above {NEARLY_FULL:.0%}")
         if not (problems or alarms_known):
-            yield Finding.inconclusive(reply, f"{usage}; no member reports whether an alarm is raised: {reply.problem}")
+            yield Finding.inconclusive(
+                subject, f"{usage}; no member reports whether an alarm is raised: {reply.problem}"
+            )
             continue
         yield Finding.that(
             not problems,
-            reply,
+            subject,
             "; ".join(problems) or usage,
             rule=f"no alarm is raised and less than {NEARLY_FULL:.0%} of the quota is used",
             remedy=(

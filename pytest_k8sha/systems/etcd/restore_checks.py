@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.faults.probes import control_plane, loss
 from pytest_k8sha.faults.probes.interval import Interval
@@ -46,21 +47,29 @@ def check_snapshot_integrity(etcd_snapshot: ExaminedSnapshot, judge: Judge) -> N
 
 def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     """Checks that the snapshot's checksum matches, and that a trial restore produces a store with keys."""
-    name = f"snapshot {snapshot.path.name}"
+    ref = ObjectRef.for_name(f"snapshot {snapshot.path.name}")
     checksum_problem = snapshot.integrity.problem
     judge.that(
         not checksum_problem,
-        name,
+        ref,
         seen=checksum_problem or f"{snapshot.integrity.size} bytes, matching their SHA-256",
         remedy=ANEW,
         code="snapshot-corrupt",
     )
     subject = f"trial restore of {snapshot.path.name}"
     if snapshot.untried:
-        judge.unsure(subject, snapshot.untried)
+        judge.unsure(subject, snapshot.untried, about=ref)
     else:
         summary = snapshot.refused or f"{len(snapshot.content)} keys up to revision {snapshot.revision}"
-        judge.that(not snapshot.refused, subject, seen=summary, remedy=ANEW, name=name, code="snapshot-not-restorable")
+        judge.that(
+            not snapshot.refused,
+            subject,
+            seen=summary,
+            remedy=ANEW,
+            name=ref.name,
+            code="snapshot-not-restorable",
+            about=ref,
+        )
     if snapshot.good:
         judge.control(len(snapshot.content) > 0, "the restored store holds the keys of a cluster")
 
@@ -98,6 +107,7 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
             remedy="name a snapshot of this cluster in the restore plan",
             name=name,
             code="other-cluster",
+            about=ObjectRef.for_name(name),
         )
     content_time, now = snapshot_time.moment(snapshot.content), control_plane.clock(cluster)
     check_age(
@@ -139,13 +149,14 @@ def equal(judge: Judge, drill: Drill) -> None:
             remedy=ANEW,
             name="snapshot",
             code="snapshot-differs-from-source",
+            about=ObjectRef.for_name("snapshot"),
         )
     for member in drill.members:
         good = not member.difference and member.digest == drill.digest
         summary = f"{len(drill.taken.content)} keys, SHA-256 {member.digest[:16]}" if good else str(member.difference)
         judge.that(
             good,
-            member.name,
+            ObjectRef.for_name(member.name),
             seen=summary,
             remedy="restore every member from the same snapshot, as one cluster",
             code="member-differs-from-snapshot",
@@ -177,6 +188,7 @@ def ahead(judge: Judge, drill: Drill) -> None:
             remedy=remedy,
             name=member.name,
             code="revision-not-bumped",
+            about=ObjectRef.for_name(member.name),
         )
         silent = "no event and no error: an informer would stay at the old state and never know"
         compaction = f"it was ended by the compaction at {member.watch.compacted}"
@@ -188,6 +200,7 @@ def ahead(judge: Judge, drill: Drill) -> None:
             remedy=remedy,
             name=member.name,
             code="revision-not-compacted",
+            about=ObjectRef.for_name(member.name),
         )
 
 
@@ -217,9 +230,10 @@ def agreeing(judge: Judge, drill: Drill) -> None:
                 remedy="restore every member, and restart every API server",
                 name="kube-apiserver",
                 code="api-servers-disagree",
+                about=ObjectRef.for_name("kube-apiserver"),
             )
         for line in drill.silent:
-            judge.unsure("lists", line)
+            judge.unsure(ObjectRef.for_name("lists"), line)
         if not (drill.disagreements or drill.silent):
             summary = f"{drill.listed} objects, the same from etcd and the watch cache on {drill.servers} API servers"
             judge.ok("lists", summary)
@@ -245,14 +259,23 @@ def converging(judge: Judge, drill: Drill) -> None:
 
     def no_pods(subject: str, observation: str, name: str) -> None:
         if drill.obstacle:
-            judge.unsure(subject, f"{observation}; {drill.obstacle}")
+            judge.unsure(subject, f"{observation}; {drill.obstacle}", about=ObjectRef.for_name(name))
         else:
-            judge.bad(subject, seen=observation, remedy=remedy, name=name, code="workload-not-running")
+            judge.bad(
+                subject,
+                seen=observation,
+                remedy=remedy,
+                name=name,
+                code="workload-not-running",
+                about=ObjectRef.for_name(name),
+            )
 
     for line in drill.missing:
         no_pods("workload from before the disaster", line, "restored workloads")
     if not drill.workloads:
-        judge.unsure("workloads from before the disaster", drill.trouble or "the snapshot holds none of them")
+        judge.unsure(
+            ObjectRef.for_name("workloads from before the disaster"), drill.trouble or "the snapshot holds none of them"
+        )
     elif not drill.missing:
         judge.ok("workloads from before the disaster", f"{drill.workloads}, each with as many ready pods as before")
     if drill.younger and not drill.foreign:
@@ -261,14 +284,15 @@ def converging(judge: Judge, drill: Drill) -> None:
     if drill.foreign:
         nodes = f", and its nodes {', '.join(drill.foreign_nodes)} were deleted" if drill.foreign_nodes else ""
         judge.skip("what belongs to the other cluster", f"tokens of its service accounts are not valid here{nodes}")
+    canary = ObjectRef.for_name("new workload")
     if drill.canary:
-        judge.ok("new workload", f"its pod was placed on {drill.canary}")
+        judge.ok(canary, f"its pod was placed on {drill.canary}")
     elif drill.apart:
-        judge.unsure("new workload", "it was not tried, since the members of etcd hold different data")
+        judge.unsure(canary, "it was not tried, since the members of etcd hold different data")
     elif _pod_timed_out(drill.unplaced):
         no_pods("new workload", str(drill.unplaced), "new workload")
     else:
-        judge.unsure("new workload", str(drill.unplaced or "it was not tried"))
+        judge.unsure(canary, str(drill.unplaced or "it was not tried"))
 
 
 def _pod_timed_out(error: K8shaError | None) -> bool:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
@@ -71,7 +72,9 @@ def matches(pattern: str, host: str) -> bool:
 
 def intersection(first: str, second: str) -> str | None:
     """The more specific of two host names; None if no request matches both."""
-    return second if matches(first, second) else first if matches(second, first) else None
+    if matches(first, second):
+        return second
+    return first if matches(second, first) else None
 
 
 @dataclass(frozen=True)
@@ -130,6 +133,10 @@ class Listener:
             return False
         reported = [k.get("kind") for k in mappings(self.status, "supportedKinds")]
         return kind in reported or kind in ROUTES_BY_PROTOCOL.get(str(self.spec.get("protocol")), ROUTES)
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.of(self.parent)
 
     def __str__(self) -> str:
         return f"{subject(self.parent)} listener {self.name}"
@@ -190,7 +197,7 @@ class GatewayObjects:
             try:
                 self.index(GROUP, kind)
             except Inconclusive as error:
-                yield Finding.inconclusive(f"kind {kind}.{GROUP}", error.problem)
+                yield Finding.inconclusive(ObjectRef.for_name(f"kind {kind}.{GROUP}"), error.problem)
 
     def is_granted(self, source: Object, target: Reference) -> bool:
         """Whether ``source`` may refer to ``target``: in its own namespace, or by a ReferenceGrant in the target's."""
@@ -298,6 +305,6 @@ def _selector(selector: Object) -> Object:
 def skipped_routes(gateways: GatewayObjects, reason: str) -> Iterator[Finding]:
     """Names each route as skipped, for a check that supports only Ingresses."""
     for result in gateways.unreadable(*ROUTES):
-        yield Finding.skipped(result.subject, f"{reason}; {result.seen}")
+        yield Finding.skipped(result.object, f"{reason}; {result.seen}")
     for route in gateways.selected(*ROUTES):
         yield Finding.skipped(route, reason)

@@ -52,7 +52,7 @@ class _Findings:
         return Finding.failed(self.obj, observation, rule=RULE, remedy=remedy, field=field, code=code)
 
     def skipped(self, part: object, reason: str) -> Finding:
-        return Finding.skipped(f"{subject(self.obj)} ({part})", reason)
+        return Finding.skipped(f"{subject(self.obj)} ({part})", reason, about=self.obj)
 
     def unknown(self, reason: str) -> Finding:
         return Finding.inconclusive(self.obj, reason)

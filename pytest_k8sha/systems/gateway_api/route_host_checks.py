@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.tenancy.writers import writer
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.suites.tenancy.admission_policies import refused
@@ -132,20 +132,23 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
         try:
             _judge_kind(judge, _Trial(cluster, gateways, kind, tenant, other))
         except Inconclusive as error:
-            judge.unsure(f"{tenant.namespace}: {kind.plural}", error.problem)
+            judge.unsure(
+                f"{tenant.namespace}: {kind.plural}", error.problem, about=ObjectRef.for_namespace(tenant.namespace)
+            )
 
 
 def _judge_kind(judge: Judge, trial: _Trial) -> None:
     tenant, kind = trial.tenant, trial.kind
+    routes, namespace = f"{tenant.namespace}: {kind.plural}", ObjectRef.for_namespace(tenant.namespace)
     persona, creates = writer(tenant, kind.plural, GROUP)
     if persona is None:
-        judge.ok(f"{tenant.namespace}: {kind.plural}", "no persona of the tenant may create or change any")
+        judge.ok(routes, "no persona of the tenant may create or change any", about=namespace)
         return
     for unreadable in trial.gateways.unreadable(*PARENTS):
         raise Inconclusive(unreadable.seen)
     own_host, foreign_host = (f"app.{candidate.expects.domains[0]}" for candidate in (tenant, trial.other))
     if isolation := trial.isolation(foreign_host):
-        judge.ok(f"{tenant.namespace}: {kind.plural}", isolation)
+        judge.ok(routes, isolation, about=namespace)
         return
     # A policy may check the parent, so the attempts reference the listener that would serve the host.
     exposed = next(filter(None, (trial.parent(tenant, name) for name in (foreign_host, *trial.domain()))), NO_GATEWAY)
@@ -178,7 +181,7 @@ def _judge_kind(judge: Judge, trial: _Trial) -> None:
                     "",
                     client=persona.client,
                     remedy=REMEDY,
-                    name=f"{tenant.namespace}: {kind.plural}",
+                    name=routes,
                     code=f"host-admitted:{attempt.pair.verb}:{host or 'any'}",
                 )
     finally:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, value_at
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
@@ -100,7 +101,13 @@ def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
     for namespace, in_use in sorted(modes.items()):
         weak = {mode for mode in in_use if not mode.startswith("STRICT")}
         observation = f"the mTLS mode of its pods is {', '.join(sorted(weak or in_use))}"
-        judge.that(not weak, f"Namespace {namespace}", seen=observation, code="plaintext-accepted", namespace=namespace)
+        judge.that(
+            not weak,
+            ObjectRef.for_namespace(namespace),
+            seen=observation,
+            code="plaintext-accepted",
+            namespace=namespace,
+        )
 
 
 def _is_member(pod: Object) -> bool:

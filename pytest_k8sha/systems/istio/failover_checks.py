@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of
@@ -48,13 +47,13 @@ def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
     require(services, f"Service with the label {NETWORK} and port {GATEWAY_PORT}")
     forwards = "AUTO_PASSTHROUGH" in str([spec_of(g) for g in cluster.snapshot.of_kind(NETWORKING, "Gateway")])
     for service in services:
-        spec, name = service["spec"], subject(service)
+        spec = service["spec"]
         is_generated = "gateway.networking.k8s.io/gateway-name" in labels_of(service)
         if not (
             value_at(service, "status.loadBalancer.ingress") or spec.get("externalIPs") or spec["type"] == "NodePort"
         ):
-            judge.bad(name, seen="it has no external address", code="no-address")
+            judge.bad(service, seen="it has no external address", code="no-address")
         elif not (forwards or is_generated):
-            judge.bad(name, seen="no Gateway has the mode AUTO_PASSTHROUGH", code="services-not-exposed")
+            judge.bad(service, seen="no Gateway has the mode AUTO_PASSTHROUGH", code="services-not-exposed")
         else:
-            judge.ok(name, "it has an address and a Gateway")
+            judge.ok(service, "it has an address and a Gateway")

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, report_problems
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
@@ -53,7 +52,7 @@ def check_placement(cluster: Cluster, judge: Judge) -> None:
             problems = placement_problems(volume, placed, nodes, may_share=settings.get(SHARE_NODES) == "true")
             report_problems(judge, volume, problems, f"its replicas are on {', '.join(placed)}")
         else:
-            judge.skip(subject(volume), "it has fewer than two scheduled replicas (see AVL-STO-002)")
+            judge.skip(volume, "it has fewer than two scheduled replicas (see AVL-STO-002)")
 
 
 def placement_problems(

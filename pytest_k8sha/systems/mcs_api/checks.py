@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.identity import duplicates
+from pytest_k8sha.clusters.identity import ClusterSubject, duplicates
 from pytest_k8sha.core.errors import NotEvaluated, TransportError, WaitTimeout
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.wait import at_once, eventually
@@ -55,6 +56,22 @@ class Member:
         """Returns the imports that pods use, without those that an implementation keeps for itself."""
         internal = {key for find in INTERNAL_IMPORTS for key in find(self.imports, services)}
         return {key: service_import for key, service_import in self.imports.items() if key not in internal}
+
+
+@dataclass(frozen=True)
+class _Import:
+    """The ServiceImport NAMESPACE/NAME in one cluster, or in any if ``cluster`` is empty."""
+
+    service: str
+    cluster: str = ""
+
+    @property
+    def ref(self) -> ObjectRef:
+        namespace, _, name = self.service.partition("/")
+        return ObjectRef("ServiceImport", name, namespace, f"{GROUP}/v1alpha1")
+
+    def __str__(self) -> str:
+        return f"{self.ref} in {self.cluster}" if self.cluster else str(self.ref)
 
 
 @dataclass
@@ -132,13 +149,13 @@ def check_exports(fleet_overview: Overview, federation_plan: Plan, judge: Judge)
 def judge_exports(judge: Judge, survey: FleetServices) -> None:
     """Checks that each export is valid, is ready, and does not conflict with another cluster's."""
     for name, problem in survey.problems.items():
-        judge.unsure(f"cluster {name}", problem)
+        judge.unsure(ClusterSubject(name), problem)
     for name, member in survey.members.items():
         for service, export in member.exports.items():
             subject = f"ServiceExport {service} in {name}"
             conditions = {c["type"]: c for c in (export.get("status") or {}).get("conditions") or []}
             if "Valid" not in conditions:
-                judge.unsure(subject, "no controller has set the condition Valid")
+                judge.unsure(subject, "no controller has set the condition Valid", about=export)
                 continue
             unmet = [c for kind, c in conditions.items() if c["status"] != WANTED.get(kind, c["status"])]
             problems = "; ".join(
@@ -146,14 +163,15 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
                 for c in unmet
             )
             if unmet and all(c["status"] == "Unknown" for c in unmet):
-                judge.unsure(subject, problems)
+                judge.unsure(subject, problems, about=export)
             else:
                 judge.that(
                     not unmet,
                     subject,
                     seen=problems or ", ".join(f"{k} is {c['status']}" for k, c in conditions.items()),
-                    name=f"ServiceExport {service} in {name}",
+                    name=subject,
                     code="export-condition:" + ",".join(sorted(c["type"] for c in unmet)),
+                    about=export,
                 )
 
 
@@ -179,7 +197,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     limit = plan.propagation.within
     surveys: list[FleetServices] = []
 
-    def current_problems() -> dict[str, str]:
+    def current_problems() -> dict[_Import, str]:
         surveys.append(look(fleet_state, plan))
         return dict(_import_problems(surveys[-1], plan))
 
@@ -189,7 +207,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
         problems = dict(_import_problems(surveys[-1], plan))
     survey = surveys[-1]
     for name, problem in survey.problems.items():
-        judge.unsure(f"imports in {name}", problem)
+        judge.unsure(f"imports in {name}", problem, about=ClusterSubject(name))
     for subject, description in problems.items():
         judge.bad(subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync")
     cluster_names = _names(survey, plan)
@@ -198,7 +216,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     }
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
-            subject, listed = f"ServiceImport {service} in {name}", _listed(service_import)
+            subject, listed = _Import(service, name), _listed(service_import)
             unknown = [cluster for cluster in listed if cluster not in cluster_names]
             unread = [cluster for cluster in listed if cluster_names.get(cluster) in survey.unread]
             if subject in problems:
@@ -235,7 +253,7 @@ def _names(survey: FleetServices, plan: Plan) -> Mapping[str, str]:
     return {**unreachable, **{member.id: name for name, member in survey.members.items()}}
 
 
-def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[str, str]]:
+def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Import, str]]:
     """Yields the problems of each import, and the exports that no cluster imports."""
     names = _names(survey, plan)
     exporting: dict[str, set[str]] = {}
@@ -245,10 +263,7 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[str, s
                 exporting.setdefault(service, set()).add(member.id)
     imported = {service for member in survey.members.values() for service in member.imports}
     for service in sorted(set(exporting) - imported):
-        yield (
-            f"ServiceImport {service}",
-            f"exists in no cluster, although {', '.join(sorted(exporting[service]))} exports it",
-        )
+        yield _Import(service), f"exists in no cluster, although {', '.join(sorted(exporting[service]))} exports it"
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
             listed = _listed(service_import)
@@ -263,7 +278,7 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[str, s
             ]
             problems += [f"does not name {c}, which exports it" for c in sorted(unnamed)]
             if problems:
-                yield f"ServiceImport {service} in {name}", "; ".join(problems)
+                yield _Import(service, name), "; ".join(problems)
 
 
 def _is_valid(export: Object) -> bool:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.systems.minio.client import Client
     from pytest_k8sha.systems.minio.discovery import Minio
 
@@ -38,6 +39,10 @@ class Bucket:
         self.path = f"{ALIAS}/{self.name}"
         self._minio, self._hosts, self._address, self._timeout = minio, hosts, address, timeout
         self._host, self._attempted = hosts[0], list[int]()
+
+    @property
+    def ref(self) -> ObjectRef:
+        return self._minio.ref
 
     def __str__(self) -> str:
         return str(self._minio)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_terminated, name_of, owner_of, value_at
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.pod_access import Route, route_to
 from pytest_k8sha.systems.minio.client import ALIAS, Client
@@ -53,8 +54,13 @@ class Minio:
     scheme: str
     layout: Layout
 
+    @property
+    def ref(self) -> ObjectRef:
+        name = owner_of(self.pods[self.contact]).get("name") or self.contact
+        return ObjectRef("MinIO", name, self.namespace, api_version="")
+
     def __str__(self) -> str:
-        return f"MinIO {self.namespace}/{owner_of(self.pods[self.contact]).get('name') or self.contact}"
+        return str(self.ref)
 
     def container(self, server: str) -> Object:
         return server_container(self.pods[server]["spec"]) or {}
@@ -69,7 +75,7 @@ class Minio:
         return route_to(services, self.pods, self.layout.servers, container, api_port(container))
 
 
-def discover(cluster: Cluster, namespaces: Collection[str]) -> tuple[list[Minio], dict[str, K8shaError]]:
+def discover(cluster: Cluster, namespaces: Collection[str]) -> tuple[list[Minio], dict[ObjectRef, K8shaError]]:
     """Returns the deployments in the namespaces, or in all but the system namespaces, and the error of each server pod
     that belongs to none of them."""
     by_namespace: dict[str, dict[str, Object]] = {}
@@ -77,7 +83,7 @@ def discover(cluster: Cluster, namespaces: Collection[str]) -> tuple[list[Minio]
         namespace, is_gone = pod["metadata"]["namespace"], is_terminated(pod) or is_being_deleted(pod)
         if is_judged(namespace, namespaces) and not is_gone and server_container(pod["spec"]):
             by_namespace.setdefault(namespace, {})[name_of(pod)] = pod
-    deployments, errors = list[Minio](), dict[str, K8shaError]()
+    deployments, errors = list[Minio](), dict[ObjectRef, K8shaError]()
     for namespace, pods in by_namespace.items():
         assigned, failed = set[str](), {}
         for name in sorted(pods):
@@ -87,7 +93,7 @@ def discover(cluster: Cluster, namespaces: Collection[str]) -> tuple[list[Minio]
                     assigned.update(deployments[-1].layout.servers)
             except K8shaError as error:
                 failed[name] = error
-        errors |= {f"Pod {namespace}/{name}": error for name, error in failed.items() if name not in assigned}
+        errors |= {ObjectRef("Pod", name, namespace): error for name, error in failed.items() if name not in assigned}
     return deployments, errors
 
 

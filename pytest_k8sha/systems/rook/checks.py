@@ -8,7 +8,7 @@ from pytest_k8sha.core.durations import seconds
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.model import age, subject
+from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage, judge_all, report_problems
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
@@ -58,9 +58,9 @@ def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
         namespace = ceph["metadata"]["namespace"]
         monitors, osds = (ready_daemons(cluster, namespace, daemon) for daemon in ("mon", "osd"))
         if reason := _skip_external(ceph):
-            judge.skip(subject(ceph), reason)
+            judge.skip(ceph, reason)
         elif not (monitors and osds):
-            judge.unsure(subject(ceph), f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs")
+            judge.unsure(ceph, f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs")
         else:
             problems = monitor_problems(ceph, monitors, osds, cluster.snapshot.current("v1", "Node"))
             hosts = ", ".join(sorted(pod["spec"]["nodeName"] for pod in monitors))
@@ -77,7 +77,7 @@ def _judge_pools(cluster: Cluster, judge: Judge, namespace: str, osds: list[Obje
                 problems = [problem for field, pool in pools.items() for problem in pool_problems(pool, field, osds)]
                 report_problems(judge, owner, problems, f"the {len(osds)} ready OSDs are in enough failure domains")
             else:
-                judge.skip(subject(owner), _skip_without_pools(owner))
+                judge.skip(owner, _skip_without_pools(owner))
 
 
 def _cluster_problems(cluster: Object) -> Iterator[str]:

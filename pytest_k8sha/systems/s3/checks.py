@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import check
@@ -43,6 +44,10 @@ class StoredBackups:
     care: Care | None
     problem: str = ""
     newest_lock: Retention | str | None = None
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(self.plan.name)
 
     @property
     def usual(self) -> float | None:
@@ -118,7 +123,7 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         judge.measure(f"{plan.name}: clock of the store less ours", store.skew.hi, "s", store.skew.lo, store.skew.hi)
         if not store.items:
             judge.bad(
-                plan.name,
+                store.ref,
                 seen="it holds no backup",
                 remedy="check whether the backup job runs, and where it writes",
                 code="no-backup",
@@ -126,7 +131,7 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             continue
         if store.skew.off > plan.max_age:
             judge.unsure(
-                plan.name,
+                store.ref,
                 f"the clocks are {store.skew.off:.0f} s apart, more than the objective: the age cannot be determined",
             )
             continue
@@ -156,7 +161,7 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     usual."""
     for store in _readable(judge, stocks):
         if not store.items:
-            judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
+            judge.bad(store.ref, seen="it holds no backup", code="no-backup")
             continue
         newest, plan = store.items[-1], store.plan
         judge.that(
@@ -166,9 +171,10 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="a failed job often leaves an empty file: inspect it; if it is not a backup, set a pattern (file)",
             name=plan.name,
             code="backup-too-small",
+            about=store,
         )
         if store.usual is None:
-            judge.skip(f"{plan.name}: trend", "there is one backup only")
+            judge.skip(f"{plan.name}: trend", "there is one backup only", about=store)
             continue
         before = min(MEDIAN_WINDOW, len(store.items) - 1)
         judge.that(
@@ -178,6 +184,7 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="find out what is missing; if the data was deleted on purpose, allow that in the plan (shrink)",
             name=plan.name,
             code="backup-shrank",
+            about=store,
         )
 
 
@@ -198,7 +205,7 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that the backups cover the plan's retention period, without gaps."""
     for store in _readable(judge, stocks):
         if not store.items:
-            judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
+            judge.bad(store.ref, seen="it holds no backup", code="no-backup")
             continue
         plan, since = store.plan, store.now.lo - store.plan.retention
         oldest = store.items[0]
@@ -210,6 +217,7 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="keep backups longer, or require a shorter history in the plan (retention)",
             name=plan.name,
             code="retention-too-short",
+            about=store,
         )
         moments = [*((item.modified, item.key) for item in store.items), (store.now.hi, "now")]
         gap, after = max((end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since)
@@ -220,6 +228,7 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="find out why the backup job did not run then",
             name=plan.name,
             code="backup-gap",
+            about=store,
         )
 
 
@@ -249,11 +258,11 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             have, detail = getattr(care, name), care.said.get(name, "")
             subject = f"{plan.name}: {name}"
             if not want:
-                judge.skip(subject, f"the plan does not require it ({detail})")
+                judge.skip(subject, f"the plan does not require it ({detail})", about=store)
             elif name == "locked" and not have and isinstance(store.newest_lock, Retention) and store.newest_lock.mode:
-                judge.skip(subject, "no default retention is known, but the newest backup has its own")
+                judge.skip(subject, "no default retention is known, but the newest backup has its own", about=store)
             elif have is None:
-                judge.unsure(subject, detail)
+                judge.unsure(subject, detail, about=store)
             elif have and name == "locked" and care.held < plan.retention:
                 wanted_days = f"the plan keeps backups for {plan.retention / DAY:g} days"
                 judge.bad(
@@ -262,6 +271,7 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
                     remedy="lock new objects for as long as they are kept",
                     name=plan.name,
                     code="lock-too-short",
+                    about=store,
                 )
             else:
                 judge.that(
@@ -274,6 +284,7 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
                     ),
                     name=plan.name,
                     code=f"bucket-not:{name}",
+                    about=store,
                 )
         if plan.locked:
             newest = store.items[-1] if store.items else None
@@ -309,7 +320,7 @@ def _readable(judge: Judge, stocks: Iterable[StoredBackups]) -> list[StoredBacku
     readable = []
     for store in stocks:
         if store.problem:
-            judge.unsure(store.plan.name, store.problem)
+            judge.unsure(store.ref, store.problem)
         else:
             readable.append(store)
     return readable

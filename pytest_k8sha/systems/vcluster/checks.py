@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, SystemAbsent
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
@@ -43,9 +44,13 @@ def _vclusters(cluster: Cluster) -> list[tuple[str, str]]:
     return vclusters
 
 
-def _report(judge: Judge, subject: str, namespace: str, gaps: list[Gap]) -> None:
+def _ref(namespace: str, name: str) -> ObjectRef:
+    return ObjectRef("vcluster", name, namespace, api_version="")
+
+
+def _report(judge: Judge, subject: ObjectRef, gaps: list[Gap]) -> None:
     for gap in gaps:
-        judge.bad(subject, seen=gap.message, remedy=gap.remedy, code=gap.code, namespace=namespace)
+        judge.bad(subject, seen=gap.message, remedy=gap.remedy, code=gap.code, namespace=subject.namespace)
     if not gaps:
         judge.ok(subject, "no problems found")
 
@@ -58,7 +63,7 @@ def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, 
     gaps = list(network.blocked() if blocked else network.open())
     if gaps and (rules.admin or rules.notes([home])):
         reason = f"by its NetworkPolicies, {gaps[0].message}; policies of other kinds apply too, and were not evaluated"
-        judge.unsure(f"vcluster {home.name}/{name}", reason)
+        judge.unsure(_ref(home.name, name), reason)
         return []
     return gaps
 
@@ -75,7 +80,7 @@ def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, 
 )
 def check_confinement(judge: Judge, cluster: Cluster) -> None:
     for namespace, name in _vclusters(cluster):
-        subject = f"vcluster {namespace}/{name}"
+        subject = _ref(namespace, name)
         try:
             secret = cluster.resource("v1", "Secret").get(CONFIG_SECRET.format(name), namespace)
         except ApiError as error:
@@ -88,7 +93,7 @@ def check_confinement(judge: Judge, cluster: Cluster) -> None:
         elif switched_on(documents[0].root, "privateNodes.enabled"):
             judge.skip(subject, "its pods run on its own nodes")
         else:
-            _report(judge, subject, namespace, list(_open_gaps(judge, cluster, namespace, name, documents[0].root)))
+            _report(judge, subject, list(_open_gaps(judge, cluster, namespace, name, documents[0].root)))
 
 
 def _open_gaps(judge: Judge, cluster: Cluster, namespace: str, name: str, values: tree.Node) -> Iterator[Gap]:
@@ -117,7 +122,7 @@ def _open_gaps(judge: Judge, cluster: Cluster, namespace: str, name: str, values
 )
 def check_control_plane(judge: Judge, cluster: Cluster) -> None:
     for namespace, name in _vclusters(cluster):
-        subject = f"vcluster {namespace}/{name}"
+        subject = _ref(namespace, name)
         workloads = {
             labels_of(workload).get("app"): workload
             for kind in ("Deployment", "StatefulSet")
@@ -132,10 +137,10 @@ def check_control_plane(judge: Judge, cluster: Cluster) -> None:
             gaps = list(_redundancy_gaps(workloads["vcluster"], workloads.get("vcluster-etcd")))
             gaps += _readiness_gaps(judge, subject, workloads["vcluster"], workloads.get("vcluster-etcd"))
             home = cluster.resource("v1", "Namespace").get(namespace)
-            _report(judge, subject, namespace, gaps + _network_gaps(judge, cluster, home, name, blocked=True))
+            _report(judge, subject, gaps + _network_gaps(judge, cluster, home, name, blocked=True))
 
 
-def _readiness_gaps(judge: Judge, subject: str, control_plane: Object, etcd: Object | None) -> Iterator[Gap]:
+def _readiness_gaps(judge: Judge, subject: ObjectRef, control_plane: Object, etcd: Object | None) -> Iterator[Gap]:
     """Yields a gap for a workload that has enough replicas, but too few ready ones to lose another."""
     parts = [("control plane", "replicas-not-ready", control_plane, 2)]
     if etcd:
@@ -145,7 +150,7 @@ def _readiness_gaps(judge: Judge, subject: str, control_plane: Object, etcd: Obj
         if not ready < needed <= replicas:
             continue
         if clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"]) < _STARTUP:
-            judge.skip(f"the readiness of {subject}", f"its {part} is still starting")
+            judge.skip(f"the readiness of {subject}", f"its {part} is still starting", about=subject)
         else:
             remedy = f"read the events and logs of the pods of {name_of(workload)}"
             yield Gap(code, f"its {part} has {ready} of {replicas} replicas ready", remedy)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.backup.manifests import archive
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, without_computed_endpoints
 from pytest_k8sha.systems.s3.bucket import opened
@@ -50,6 +51,10 @@ class Stored:
     problems: list[FileProblem] = field(default_factory=list)
     has_volume_info: bool = True
     """Whether the store has the file that ``volumes`` is read from. Velero writes it since 1.13."""
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef.for_name(f"backup {self.name}")
 
     @property
     def objects(self) -> dict[Key, dict[str, Any]]:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
@@ -57,7 +59,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     excludes. An object modified after the backup started only has to be present; one created after that is ignored."""
     for problem in stored.problems:
         judge.bad(
-            f"backup {stored.name}",
+            stored.ref,
             seen=str(problem),
             remedy="create a new backup, and read the log of this one",
             code="unreadable-backup",
@@ -87,7 +89,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
             expected_objects[key] = expected.comparable(obj)
     judge.control(bool(expected_objects), "the backup is younger than the objects")
     for kind, reason in unlisted.items():
-        judge.unsure(f"kind {kind}", f"it could not be read: {reason}")
+        judge.unsure(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
     stored_objects = {key: expected.comparable(obj) for key, obj in stored.objects.items() if key in expected_objects}
     comparison = completeness.compare(expected_objects, stored_objects)
     completeness.report(
@@ -115,12 +117,12 @@ def check_status(cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPla
 def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
     """Checks that the backup completed without errors, is recent and not expired, and that its storage location is
     available. Does not check its content or other locations."""
-    status, name = stored.status, f"backup {stored.name}"
+    status, name = stored.status, stored.ref.name
     phase, errors = status.get("phase", ""), int(status.get("errors") or 0)
     why = redact_text(status.get("failureReason") or ", ".join(status.get("validationErrors") or []))
     judge.that(
         phase == "Completed" and not errors,
-        name,
+        stored.ref,
         seen=f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings{why and f': {why}'}",
         remedy=f"read `{commands.command('velero backup logs {}', stored.name)}`",
         code="backup-not-completed",
@@ -141,6 +143,7 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
             seen="it does not exist",
             remedy=remedy,
             code="missing-storage-location",
+            about=ObjectRef("BackupStorageLocation", location_name, plan.namespace, API),
         )
     if now is None:
         return
@@ -156,6 +159,7 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
         remedy="keep it longer (spec.ttl)",
         name=name,
         code="backup-expired",
+        about=stored,
     )
 
 
@@ -166,7 +170,10 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
     newest_skew = max(filter(None, map(_skew, locations)), key=lambda sample: sample[0], default=None)
     if newest_skew is None:
-        judge.unsure("Velero's clock", "no storage location reports it, so the age of backups cannot be determined")
+        judge.unsure(
+            ObjectRef.for_name("Velero's clock"),
+            "no storage location reports it, so the age of backups cannot be determined",
+        )
         return None
     skew = newest_skew[1]
     least = max(skew.lo, min(0.0, skew.hi))
@@ -175,7 +182,7 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
         problem = (
             f"it and the API server's are {skew.off:.0f} s apart, more than the objective: the age cannot be determined"
         )
-        judge.unsure("Velero's clock", problem)
+        judge.unsure(ObjectRef.for_name("Velero's clock"), problem)
         return None
     return control_plane.clock(cluster) + skew
 
@@ -206,13 +213,18 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
             seen=problem,
             remedy="check that the bucket exists and that its credentials are valid",
             code="storage-location-unavailable",
+            about=location,
         )
     elif not validated_at:
-        judge.unsure(subject, "its phase is Available, but it has no lastValidationTime")
+        judge.unsure(subject, "its phase is Available, but it has no lastValidationTime", about=location)
     elif abs(now.lo - seconds_of(validated_at)) > max(MAX_STATUS_AGE, 3 * validation_interval):
-        judge.unsure(subject, f"it was available at {validated_at}, and not validated since: check that Velero runs")
+        judge.unsure(
+            subject,
+            f"it was available at {validated_at}, and not validated since: check that Velero runs",
+            about=location,
+        )
     else:
-        judge.ok(subject, phase)
+        judge.ok(subject, phase, about=location)
 
 
 @check(
@@ -236,10 +248,10 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
     completed_backups = _local_backups(cluster, plan)
     last: dict[str, float] = {}
     omissions = omissions_of(judge, cluster, schedules, plan)
-    namespaces = [namespace["metadata"] for namespace in cluster.resource("v1", "Namespace").list()]
-    excluded_namespaces = {meta["name"] for meta in namespaces if (meta.get("labels") or {}).get(LEFT_OUT) == "true"}
+    namespaces = cluster.resource("v1", "Namespace").list()
+    excluded_namespaces = {name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"}
     for space in plan.namespaces:
-        subject = f"namespace {space}"
+        subject, namespace = f"namespace {space}", ObjectRef.for_namespace(space)
         label = f"excludes it because of its label {LEFT_OUT}" if space in excluded_namespaces else ""
         matching = {
             schedule["metadata"]["name"]: inactive_reason(schedule)
@@ -258,6 +270,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
             name=subject,
             code="no-schedule",
             fix=None if active or label else resume(cluster, schedules, plan, space),
+            about=namespace,
         ):
             continue
         # With several schedules, one may provide the frequency and another the retention.
@@ -273,6 +286,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
                 remedy="read Velero's log",
                 name=subject,
                 code="no-completed-backup",
+                about=namespace,
             )
             continue
         last[subject] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
@@ -284,6 +298,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
             remedy="give the template of the schedule a longer ttl",
             name=subject,
             code="short-retention",
+            about=namespace,
         )
     if last and (now := clock(judge, cluster, plan)):
         for subject, start in last.items():

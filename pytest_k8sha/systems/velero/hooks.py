@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
@@ -50,14 +51,18 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     of the backup itself matches a pod. Raises `NotEvaluated` if no hook is declared."""
     pods = [(str(key), pod) for key, pod in sorted(stored.objects.items()) if key.qualified == "Pod"]
     rules = (stored.spec.get("hooks") or {}).get("resources") or []
-    hook_status, name = stored.status.get("hookStatus"), f"backup {stored.name}"
+    hook_status, name = stored.status.get("hookStatus"), stored.ref.name
     # A pod whose first hook failed may be missing from the archive, along with its hook annotations.
     attempted, failed = _counts(hook_status)
     due = {pod: count for pod, pod_object in pods if (count := _due(pod_object, rules))}
     if not (due or rules or attempted):
         raise NotEvaluated(f"neither the backup {stored.name} nor a pod in it declares a hook")
     if hook_status is None:
-        judge.unsure(f"{name}: hooks", "it has no hookStatus: its Velero is too old, or it failed before the hooks ran")
+        judge.unsure(
+            f"{name}: hooks",
+            "it has no hookStatus: its Velero is too old, or it failed before the hooks ran",
+            about=stored,
+        )
         return
     expected, pod_names = sum(due.values()), ", ".join([*due][:3]) or "pods that are not in the backup"
     if expected or attempted:
@@ -68,6 +73,7 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
             remedy="check the backup's log for why it was not attempted",
             name=name,
             code="hooks-not-run",
+            about=stored,
         )
         judge.that(
             not failed,
@@ -77,10 +83,11 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
             f"`{commands.command('velero backup logs {}', stored.name)}` shows its output",
             name=name,
             code="hooks-failed",
+            about=stored,
         )
     names = Counter(rule.get("name") for rule in rules)
     for rule in rules:
-        subject = f"{name}: hook {rule.get('name')}"
+        subject = ObjectRef.for_name(f"{name}: hook {rule.get('name')}")
         if names[rule.get("name")] > 1:
             judge.unsure(subject, "another one has its name, and Velero reports only one of them")
         elif any(_fits(rule, pod) for _, pod in pods):
@@ -108,7 +115,7 @@ def judge_restore_hooks(
         judge.skip("hooks of the restore", "the nodes are simulated, and run no command")
     elif attempted < len(due) and not failed:
         reason = f"{len(due)} pods declare a command, such as {due[0]}, and Velero attempted {attempted}"
-        judge.unsure("hooks of the restore", reason)
+        judge.unsure(ObjectRef.for_name("hooks of the restore"), reason)
     else:
         judge.that(
             not failed,
@@ -117,6 +124,7 @@ def judge_restore_hooks(
             remedy="correct the command",
             name="Restore",
             code="hooks-failed",
+            about=ObjectRef.for_name("Restore"),
         )
 
 

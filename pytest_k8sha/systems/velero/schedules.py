@@ -8,6 +8,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -71,7 +72,9 @@ def omissions_of(
         if not all(
             c.takes(resource, plan.labels) and (resource or known_resources >= {*c.excluded}) for c in chosen.values()
         ):
-            judge.unsure(f"kind {kind}", f"a schedule may leave it out, and it could not be read: {reason}")
+            judge.unsure(
+                ObjectRef.for_name(f"kind {kind}"), f"a schedule may leave it out, and it could not be read: {reason}"
+            )
     populated = set[str]()
     pods = [obj for key, obj in live.items() if (key.group, key.kind) == ("", "Pod")]
     for key, obj in sorted(live.items()):
@@ -106,7 +109,7 @@ def _choice(judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: V
         policy = policies.read(cluster, plan.namespace, policy_name)
     except K8shaError as error:
         name = schedule["metadata"]["name"]
-        judge.unsure(f"schedule {name}", f"what its resource policy leaves out is not known: {error}")
+        judge.unsure(f"schedule {name}", f"what its resource policy leaves out is not known: {error}", about=schedule)
         return choice
     return choice.under(policy, cluster.kinds) if policy else None
 
@@ -120,9 +123,9 @@ def _skips(judge: Judge, name: str, choice: Choice, key: Key, live: Mapping[Key,
     persistent_volume = live.get(Key("", "PersistentVolume", "", volume))
     action = choice.action(live[key], persistent_volume) if persistent_volume else ""
     if persistent_volume is None:
-        judge.unsure(f"{key}: data", f"{name} has rules for volumes, and this one could not be read")
+        judge.unsure(f"{key}: data", f"{name} has rules for volumes, and this one could not be read", about=key)
     elif action == "custom":
-        judge.unsure(f"{key}: data", f"{name} leaves them to a plugin, whose result Velero does not report")
+        judge.unsure(f"{key}: data", f"{name} leaves them to a plugin, whose result Velero does not report", about=key)
     return action == "skip"
 
 

@@ -79,7 +79,7 @@ def restores(
             [VOLUMES, CLAIMS], "a trial restore in the same cluster skips the application's disks"
         )
         for key in disks:
-            judge.unsure(f"{key}: files", "its disk was skipped, so the restore of its files was not tested")
+            judge.unsure(f"{key}: files", "its disk was skipped, so the restore of its files was not tested", about=key)
     if source:
         _await_backup(cluster, stored, plan)
     mapping = {name: cluster.create_namespace("k8sha-restore") for name in plan.namespaces}

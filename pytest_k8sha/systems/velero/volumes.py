@@ -59,7 +59,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
             )
             continue
         remedy = "back it up with snapshots or with File System Backup (defaultVolumesToFsBackup)"
-        _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
+        _report(judge, key, str(key), _best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
 
 
 def on_disks(stored: Stored) -> list[Key]:
@@ -80,24 +80,24 @@ def judge_restored_files(  # noqa: PLR0913, RUF100
         restored = replace(key, namespace=mapping[key.namespace])
         subject = f"{restored}: files"
         if "nodes:real" not in cluster.capabilities.known:
-            judge.skip(subject, "the nodes are simulated, and have no files")
+            judge.skip(subject, "the nodes are simulated, and have no files", about=restored)
         elif SNAPSHOT in _methods(stored, key):
-            judge.unsure(subject, "a trial restore creates no volumes from snapshots, so this was not tested")
+            judge.unsure(
+                subject, "a trial restore creates no volumes from snapshots, so this was not tested", about=restored
+            )
         elif source.ceiling < Impact.DISRUPT:  # a different cluster, so only its objects must be restored
-            judge.skip(subject, f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read")
+            judge.skip(
+                subject,
+                f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read",
+                about=restored,
+            )
         else:
             try:
                 verdict, reason = compared(_tree(source, key, plan), _tree(cluster, restored, plan), stored)
             except K8shaError as error:
                 verdict, reason = Verdict.INCONCLUSIVE, str(error)
-            _report(
-                judge,
-                subject,
-                verdict,
-                reason,
-                "look for the volume in the log of the restore",
-                "restored-files-differ",
-            )
+            remedy = "look for the volume in the log of the restore"
+            _report(judge, restored, subject, (verdict, reason), remedy, "restored-files-differ")
 
 
 def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Stored) -> tuple[Verdict, str]:
@@ -192,11 +192,12 @@ def _best_result(entries: Iterable[Mapping[str, Any]]) -> tuple[Verdict, str]:
     return verdict, outcome
 
 
-def _report(judge: Judge, subject: object, verdict: Verdict, reason: str, remedy: str, code: str) -> None:
+def _report(judge: Judge, claim: Key, subject: str, result: tuple[Verdict, str], remedy: str, code: str) -> None:
+    verdict, reason = result
     if verdict is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, reason)
+        judge.unsure(subject, reason, about=claim)
     else:
-        judge.that(verdict is Verdict.PASSED, subject, seen=reason, remedy=remedy, code=code)
+        judge.that(verdict is Verdict.PASSED, subject, seen=reason, remedy=remedy, code=code, about=claim)
 
 
 # Names of earlier releases.

@@ -48,11 +48,16 @@ class Key:
     kind: str
     namespace: str
     name: str
+    api_version: str = field(default="v1", compare=False, repr=False)
 
     @classmethod
     def of(cls, obj: Mapping[str, Any]) -> Key:
         ref = ObjectRef.of(dict(obj))
-        return cls(group_of(ref.api_version), ref.kind, ref.namespace, ref.name)
+        return cls(group_of(ref.api_version), ref.kind, ref.namespace, ref.name, ref.api_version)
+
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef(self.kind, self.name, self.namespace, self.api_version)
 
     @property
     def qualified(self) -> str:

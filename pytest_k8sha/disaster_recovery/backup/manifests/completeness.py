@@ -30,6 +30,7 @@ class Class(StrEnum):
 
 
 FAILING = (Class.DIFFERENT, Class.MISSING, Class.UNKNOWN)
+_CODES = {Class.DIFFERENT: "differs-from-backup", Class.EXTRA: "extra-object", Class.MISSING: "missing-object"}
 
 
 @dataclass
@@ -104,22 +105,17 @@ def report(
     """Adds a finding for every object, and the counts, to the report. With ``remedy_of_different``, the backup itself
     is compared, without a restore."""
     for key, (class_, reason) in sorted(completeness.classes.items()):
-        if class_ in FAILING or (class_ is Class.EXTRA and not extra_allowed):
-            if class_ is Class.UNKNOWN:
-                judge.unsure(key, f"{class_}: {reason}")
-            elif class_ is Class.DIFFERENT and remedy_of_different:
-                judge.bad(
-                    key, seen=f"the backup differs in {reason}", remedy=remedy_of_different, code="differs-from-backup"
-                )
-            else:
-                code = {Class.DIFFERENT: "differs-from-backup", Class.EXTRA: "extra-object"}.get(
-                    class_, "missing-object"
-                )
-                judge.bad(key, seen=f"{class_}: {reason}", remedy=remedy, code=code)
-        elif class_ is Class.EQUAL:
+        description = f"{class_}: {reason}"
+        if class_ is Class.EQUAL:
             judge.ok(key, str(class_))
+        elif class_ is Class.UNKNOWN:
+            judge.unsure(key, description)
+        elif class_ is Class.SKIPPED or (class_ is Class.EXTRA and extra_allowed):
+            judge.skip(key, description)
+        elif class_ is Class.DIFFERENT and remedy_of_different:
+            judge.bad(key, seen=f"the backup differs in {reason}", remedy=remedy_of_different, code=_CODES[class_])
         else:
-            judge.skip(key, f"{class_}: {reason}")
+            judge.bad(key, seen=description, remedy=remedy, code=_CODES[class_])
     judge.table("completeness", [{"class": str(class_), "objects": completeness.counts[class_]} for class_ in Class])
     if completeness.orphans:
         judge.measure("objects that lost their owners", len(completeness.orphans), "objects")
