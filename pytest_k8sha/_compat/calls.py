@@ -5,7 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import cached_property
 from importlib import import_module
+from operator import attrgetter
 from typing import Any
+
+notified = property(attrgetter("notified"))
+timeout = property(attrgetter("timeout"))
 
 
 def _current(module: str) -> Any:

@@ -41,7 +41,7 @@ _AT_LEAST = re.compile(r"(nodes|zones|members)>=(\d+)")
 _WORD = re.compile(r"(api|kind|any|nodes|faults|can|audit|admission|etcd|storage):.+|metrics")
 
 UNKNOWN = "it is unknown whether this cluster has it"
-PATIENCE = 10.0
+RETRY_TIMEOUT = 10.0
 """Seconds for which a read is retried that a busy or restarting API server rejected."""
 
 
@@ -124,7 +124,9 @@ def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:
     capabilities.known.update(provided)
     for step, prefixes in _STEPS.items():
         try:
-            eventually(partial(step, client, capabilities), what=step.__name__, timeout=PATIENCE, accept=lambda _: True)
+            eventually(
+                partial(step, client, capabilities), what=step.__name__, timeout=RETRY_TIMEOUT, accept=lambda _: True
+            )
         except K8shaError as error:
             problem = error.__cause__ if isinstance(error, WaitTimeout) and error.__cause__ else error
             capabilities.problems.append(str(problem))

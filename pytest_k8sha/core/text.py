@@ -1,8 +1,15 @@
-"""Keeps text from users' files and clusters inert in terminals, CI logs and spreadsheets."""
+"""Shortens lists, and keeps text from users' files and clusters inert in terminals, CI logs and spreadsheets."""
 
 from __future__ import annotations
 
 import re
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+LISTED = 3
+"""The number of names that a message lists by default."""
 
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069]")
 """Control characters except tab and newline, and the characters that reorder a line."""
@@ -19,6 +26,12 @@ def printable(text: str) -> str:
 def one_line(text: object) -> str:
     """As `printable`, on one line: each run of white space becomes one space."""
     return printable(" ".join(_CONTROL.sub(" ", str(text)).split()))
+
+
+def listed(names: Sequence[str], limit: int = LISTED) -> str:
+    """Joins the first ``limit`` names and counts the others: ``a, b, c and 2 more``."""
+    shown = ", ".join(names[:limit])
+    return f"{shown} and {len(names) - limit} more" if len(names) > limit else shown
 
 
 def printable_json(document: str) -> str:

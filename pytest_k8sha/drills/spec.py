@@ -31,11 +31,15 @@ def _by_form(choose: Callable[[Any], Any]) -> WrapValidator:
 
 
 def _wait_form(value: Any) -> Any:
-    return Condition if isinstance(value, dict) else str if value == "recovery" else Seconds
+    if isinstance(value, dict):
+        return Condition
+    return str if value == "recovery" else Seconds
 
 
 def _experiment_form(value: Any) -> Any:
-    return Path if isinstance(value, str) else SiteLoss if isinstance(value, dict) and "lose" in value else Spec
+    if isinstance(value, str):
+        return Path
+    return SiteLoss if isinstance(value, dict) and "lose" in value else Spec
 
 
 def _standby_form(value: Any) -> Any:
@@ -44,7 +48,9 @@ def _standby_form(value: Any) -> Any:
 
 def _yes_or_no(value: Any) -> Any:
     """YAML 1.1 reads a bare ``yes`` as a boolean."""
-    return ("yes" if value else "no") if isinstance(value, bool) else value
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return value
 
 
 def _drill_type(value: Any) -> Any:

@@ -70,9 +70,11 @@ def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observa
     """``counts`` has the ready endpoints of each Service on the standby and on the primary. The weakest decides."""
     if idle := [service for service, (_, full) in counts.items() if not full]:
         return Observation(CLASSES, f"Service {idle[0]} does not exist or has no ready endpoint on {primary}")
-    rank = min(0 if not ready else 1 if ready < full else 2 for ready, full in counts.values())
+    observed = "warm" if any(ready < full for ready, full in counts.values()) else "hot"
+    if not all(ready for ready, _ in counts.values()):
+        observed = "cold"
     evidence = (f"Service {name}: {ready} ready, {full} on {primary}" for name, (ready, full) in counts.items())
-    return Observation((CLASSES[rank],), "; ".join(evidence))
+    return Observation((observed,), "; ".join(evidence))
 
 
 def _by_request(member: Member) -> Observation:

@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.kube.objects import (
 from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.objects import budget_selects
@@ -28,8 +29,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.rules.workloads.objects import Object
 
-NAMES = 3
-"""The number of nodes that a message names."""
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""
 _VOLUME_EVENTS = {"FailedAttachVolume", "FailedMount"}
@@ -122,8 +121,8 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     if failure := next(failures.of_pods([pod], namespace.pods, namespace.events), None):
         if not node:
             return 0, _unschedulable(pod, failure, nodes)
-        container = failure.subject.partition(", container ")[2]
-        message = f"cannot start: {f'container {container}: ' if container else ''}{failure.message or failure.reason}"
+        container = f"container {failure.container}: " if failure.container else ""
+        message = f"cannot start: {container}{failure.message or failure.reason}"
         command = commands.command(
             "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
         )
@@ -179,7 +178,7 @@ def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Caus
     matching = {name_of(node) for node in nodes.items if node_affinity.matches(pod["spec"], node)}
     if fields and nodes.complete and matching <= nodes.down | nodes.cordoned:
         rules = " and ".join(f"{name} {text}" for name, text in fields.items())
-        allowed = f"only nodes that are down or cordoned ({_listed(matching)})" if matching else "no node"
+        allowed = f"only nodes that are down or cordoned ({listed(sorted(matching))})" if matching else "no node"
         message += f": {rules} allows {allowed}"
         remedy = f"remove or widen {' and '.join(fields)}, so that the pods can run on the remaining nodes"
     scheduler = failure.message.partition(" preemption: ")[0].removesuffix(" no new claims to deallocate,")
@@ -206,8 +205,8 @@ def _of_budgets(namespace: Namespace, pods: list[Object], nodes: Nodes) -> Itera
             yield Cause(
                 reason="EvictionBlocked",
                 subject=f"PodDisruptionBudget {namespace.name}/{name_of(budget)}",
-                message=f"it allows no eviction from {_listed(blocked)}: it requires {status.get('desiredHealthy')} "
-                f"healthy pods, and has {status.get('currentHealthy')}",
+                message=f"it allows no eviction from {listed(sorted(blocked))}: it requires "
+                f"{status.get('desiredHealthy')} healthy pods, and has {status.get('currentHealthy')}",
                 remedy="make the other replicas ready, add replicas, or relax the budget",
             )
 
@@ -223,8 +222,3 @@ def _of_services(namespace: Namespace, nodes: Nodes, only: Object | None) -> Ite
             why = "none of the pods that it selects is serving" if selected else "its selector matches no pod"
             subject = f"Service {namespace.name}/{name_of(service)}"
             yield Cause(reason="NoEndpoints", subject=subject, message=f"it has no working endpoint: {why}")
-
-
-def _listed(names: Collection[str]) -> str:
-    suffix = f" and {len(names) - NAMES} more" if len(names) > NAMES else ""
-    return ", ".join(sorted(names)[:NAMES]) + suffix

@@ -68,6 +68,8 @@ def _token(user: dict[str, Any]) -> Credentials | None:
 def _content(user: dict[str, Any], key: str) -> bytes | None:
     inline, path = user.get(f"{key}-data"), user.get(key)
     try:
-        return base64.b64decode(inline) if inline else Path(path).read_bytes() if path else None
+        if inline:
+            return base64.b64decode(inline)
+        return Path(path).read_bytes() if path else None
     except (OSError, ValueError):
         return b""

@@ -124,7 +124,9 @@ def substitute(value: Any, values: Mapping[str, str]) -> Any:
     other text stays as it is: scripts and configurations that objects hold have variables of their own."""
 
     def replacement(match: re.Match[str]) -> str:
-        return match[0] if match[2] not in values else match[0][1:] if match[1] else values[match[2]]
+        if match[2] not in values:
+            return match[0]
+        return match[0][1:] if match[1] else values[match[2]]
 
     return _each(value, replacement) if values else value
 

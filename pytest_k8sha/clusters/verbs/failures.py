@@ -44,14 +44,14 @@ _SCALING = ("TriggeredScaleUp", "Nominated")
 
 @dataclass(frozen=True)
 class Failure:
-    """A reason why a pod does not start. ``patience`` is the number of seconds after which it is considered permanent.
-    ``pod`` and ``container`` identify the log with details, and are empty if there is none."""
+    """A reason why a pod does not start. It is considered permanent once it has lasted for ``timeout`` seconds.
+    ``pod`` is empty unless the log of its ``container`` has details."""
 
     subject: str
     reason: str
     message: str
     remedy: str
-    patience: float = NEVER
+    timeout: float = NEVER
     pod: str = ""
     container: str = ""
 
@@ -95,7 +95,7 @@ def _of_container(
         if reason == "ImagePullBackOff" and message.count(": ") < 1:  # kubelets before 1.32 do not repeat the cause
             message = _last(events, pod, "Failed", "pull image") or message
         certain = reason in NO_IMAGE or bool(_REFUSED.search(message))
-        return Failure(subject, reason, message, _of_image(spec), 0.0 if certain else SOON)
+        return Failure(subject, reason, message, _of_image(spec), 0.0 if certain else SOON, container=status["name"])
     last = ended or (status.get("lastState") or {}).get("terminated") or {}
     owners = [owner.get("kind") for owner in pod["metadata"].get("ownerReferences") or []]
     where = {"pod": pod["metadata"]["name"], "container": status["name"]}
@@ -108,7 +108,8 @@ def _of_container(
         remedy = "the log has the cause; `previous=True` returns the log from before the last restart"
         return Failure(subject, reason, message, remedy, 0.0 if certain else NEVER, **where)
     if reason == "CreateContainerConfigError":
-        return Failure(subject, reason, message, "create the missing object in the namespace of the pod", NEVER)
+        remedy = "create the missing object in the namespace of the pod"
+        return Failure(subject, reason, message, remedy, container=status["name"])
     if ended.get("exitCode") and pod["spec"].get("restartPolicy") == "Never":
         permanent_after = NEVER if owners else 0.0  # its controller may create a replacement
         return Failure(

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from pytest_k8sha.clusters.verbs.port_forward import PATIENCE, PortForward
+from pytest_k8sha.clusters.verbs.port_forward import CONNECT_TIMEOUT, PortForward
 from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ class HttpProxy(PortForward):
         self._connector = connector
 
     def _greet(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:
-        caller.settimeout(PATIENCE)
+        caller.settimeout(CONNECT_TIMEOUT)
         received = b""
         while b"\r\n\r\n" not in received:
             chunk = caller.recv(LONGEST_HEAD)

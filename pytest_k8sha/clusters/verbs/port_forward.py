@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 HOST = "127.0.0.1"
-PATIENCE = 15.0
+CONNECT_TIMEOUT = 15.0
 """Seconds that a connection waits for a pod to accept it, while a pod is being replaced or is not listening yet."""
 _AGAIN = 0.1
 _CHUNK = 65536
@@ -31,7 +31,7 @@ class PortForward:
     a pod, and is called for each client connection."""
 
     def __init__(self, connect: Callable[[], Forward], port: int = 0, *, patience: float | None = None) -> None:
-        self._connect, self._patience = connect, PATIENCE if patience is None else patience
+        self._connect, self._timeout = connect, CONNECT_TIMEOUT if patience is None else patience
         self._listener = socket.create_server((HOST, port))
         self.port: int = self._listener.getsockname()[1]
         self._open: set[socket.socket] = set()
@@ -67,7 +67,7 @@ class PortForward:
         """Forwards one connection, and tries another pod if the first refuses it."""
         try:
             connect, received = self._greet(caller)
-            deadline, sent = clock.Deadline(self._patience), bytearray(received)
+            deadline, sent = clock.Deadline(self._timeout), bytearray(received)
             while not self._closed.is_set():
                 try:
                     with connect() as forward:

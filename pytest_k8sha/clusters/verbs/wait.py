@@ -110,9 +110,9 @@ class Wait:
         now = clock.now()
         lasting = {(f.subject, f.remedy): f for f in look.failures}
         self._since = {key: self._since.get(key, now) for key in lasting}
-        certain = [failure for key, failure in lasting.items() if now - self._since[key] >= failure.patience]
+        certain = [failure for key, failure in lasting.items() if now - self._since[key] >= failure.timeout]
         if certain:
-            worst = min(certain, key=lambda failure: failure.patience)
+            worst = min(certain, key=lambda failure: failure.timeout)
             raise WaitFailed(
                 f"{self.target} {self.goal.description}: this condition can no longer be met ({look.state})\n{worst}",
                 remedy=worst.remedy,
@@ -132,7 +132,7 @@ class Wait:
         lines = [look.state, *(str(failure) for failure in look.failures[:SHOWN])]
         if len(look.failures) > SHOWN:
             lines.append(f"and {len(look.failures) - SHOWN} more")
-        lines += next((self._log(look, failure) for failure in look.failures if failure.container or self.uncopied), [])
+        lines += next((self._log(look, failure) for failure in look.failures if failure.pod or self.uncopied), [])
         lines += [f"remedy: {failure.remedy}" for failure in look.failures[:1] if failure.remedy]
         return "\n".join(lines)
 

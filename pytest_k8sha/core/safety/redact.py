@@ -233,8 +233,10 @@ def _mask_yaml(text: str) -> str:
             name, colon, _ = line.partition(":")
             out.append(f"{name}: {MASK}" if colon else " " * indent + MASK)
             continue
-        start = _SECRET_YAML.match(line)
-        block = indent if start else block if not line.strip() else None
+        if _SECRET_YAML.match(line):
+            block = indent
+        elif line.strip():
+            block = None
         out.append(line)
     return "\n".join(out)
 

@@ -49,9 +49,9 @@ class Occurrence:
             return "unscheduled"
         if self.decisive:
             return "done"
-        return (
-            "overdue" if self.drill.date < self.today else "due" if self.drill.date <= self.today + EARLY else "planned"
-        )
+        if self.drill.date < self.today:
+            return "overdue"
+        return "due" if self.drill.date <= self.today + EARLY else "planned"
 
     @property
     def result(self) -> str:

@@ -93,7 +93,9 @@ class Objective(Entry):
 
     @property
     def measured(self) -> Interval | None:
-        return None if self.lo is None else Interval(self.lo, math.inf if self.hi is None else self.hi)
+        if self.lo is None:
+            return None
+        return Interval(self.lo, math.inf if self.hi is None else self.hi)
 
 
 class Plan(Entry):
@@ -190,7 +192,7 @@ class Diagnosis(_Model):
 
     def lines(self, limit: int = 3) -> list[str]:
         """Returns the text for a terminal or a message, with at most ``limit`` causes."""
-        lines = [self.absence, f"Seen: {self.symptom}" if self.symptom else ""] if self.absence else []
+        lines = [self.absence, f"Seen: {self.symptom}" if self.absence and self.symptom else ""]
         for cause in self.causes[:limit]:
             lines += [f"{cause.title}: {cause.message}", f"  remedy: {cause.remedy}" if cause.remedy else ""]
         lines.append(f"and {len(self.causes) - limit} more in the report" if len(self.causes) > limit else "")

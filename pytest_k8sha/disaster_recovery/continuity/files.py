@@ -156,7 +156,9 @@ def _misspelt_keys(document: Document) -> list[FileProblem]:
 
 
 def _has_typical_entry(value: object) -> bool:
-    entries = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    if not isinstance(value, dict | list):
+        return False
+    entries = value.values() if isinstance(value, dict) else value
     fields = (str(field).lower() for entry in entries if isinstance(entry, dict) for field in entry)
     return not _TYPICAL_FIELDS.isdisjoint(fields)
 

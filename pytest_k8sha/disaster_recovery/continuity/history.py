@@ -98,4 +98,6 @@ def against(objective: drill_record.Objective | None, limit: float) -> Verdict:
         return Verdict.INCONCLUSIVE
     upper = objective.relation.startswith("<")
     within = [end <= limit if upper else end >= limit for end in (measured.lo, measured.hi)]
-    return Verdict.PASSED if all(within) else Verdict.INCONCLUSIVE if any(within) else Verdict.FAILED
+    if all(within):
+        return Verdict.PASSED
+    return Verdict.INCONCLUSIVE if any(within) else Verdict.FAILED

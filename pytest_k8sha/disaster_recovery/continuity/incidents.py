@@ -46,7 +46,8 @@ class Incident(Entry):
         """Returns the time of the last recovery, or of the first event of another kind: a relapse is part of the
         outage."""
         times = sorted(event.time for event in self.timeline if event.event == milestone)
-        return times[-1 if milestone == "recovered" else 0] if times else None
+        index = -1 if milestone == "recovered" else 0
+        return times[index] if times else None
 
     def time_to(self, span: str) -> float | None:
         """Returns the length of one of `SPANS` in seconds, or None if the timeline lacks its start or end."""

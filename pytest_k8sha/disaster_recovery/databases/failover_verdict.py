@@ -50,20 +50,16 @@ def _subject(case: Case) -> str:
 
 
 def _judge_without_fault(judge: Judge, case: Case) -> None:
+    ref = database_ref(case.system)
     if isinstance(case.error, Blocked):
         remedy = "allow the eviction of one member at a time, and spread the members over nodes"
         judge.bad(
-            case,
-            seen=case.problem,
-            rule="its node can be drained",
-            remedy=remedy,
-            code="drain-blocked",
-            about=database_ref(case.system),
+            case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked", about=ref
         )
     elif isinstance(case.error, NotEvaluated):
-        judge.skip(_subject(case), case.problem, about=database_ref(case.system))
+        judge.skip(_subject(case), case.problem, about=ref)
     else:
-        judge.unsure(_subject(case), case.problem or "its leader was not stopped", about=database_ref(case.system))
+        judge.unsure(_subject(case), case.problem or "its leader was not stopped", about=ref)
 
 
 def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
@@ -93,7 +89,7 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
     if outage is None:
         return UNKNOWN
     remedy = case.remedies.outage
-    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject)
+    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject, about=ref)
     return str(outage)
 
 

@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
 
-Object = dict[str, Any]
 
 LATENCY_SAMPLES = 5
 """The number of requests that measure the latency, after a first one that opens the connection."""

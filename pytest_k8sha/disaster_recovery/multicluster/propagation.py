@@ -33,13 +33,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
     from pytest_k8sha.disaster_recovery.multicluster.federation import PropagationPlan
     from pytest_k8sha.rules.judge import Judge
 
 CHANGE_CONTROLS = ["SOC2:CC8.1", "ISO-27001:A.8.32", "NIST-800-53r5:CM-3", "NIST-800-53r5:CP-10", "DORA:9"]
 
-Object = dict[str, Any]
 
 NOTE, LOAD = "note", "load"
 RESPONSE_GRACE = 10.0

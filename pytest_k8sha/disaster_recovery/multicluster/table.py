@@ -62,7 +62,9 @@ def _allowed(status: ClusterStatus, kind: str, verbs: Sequence[str]) -> str:
 
 
 def _row(status: ClusterStatus, notes: Sequence[Remark], now: float) -> dict[str, str]:
-    state = "wrong" if any(remark.grave for remark in notes) else "note" if notes else "well"
+    state = "note" if notes else "well"
+    if any(remark.grave for remark in notes):
+        state = "wrong"
     return {
         "cluster": status.name,
         "state": state if status.answers else "no answer",

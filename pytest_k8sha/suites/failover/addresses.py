@@ -17,7 +17,7 @@ from pytest_k8sha.rules.address_ranges import NOUNS, AddressRange, Membership, P
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
-from pytest_k8sha.suites.failover.fleet import PATIENCE, cause_code, readable_clusters
+from pytest_k8sha.suites.failover.fleet import READ_TIMEOUT, cause_code, readable_clusters
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
@@ -63,10 +63,12 @@ def _read(plan: Plan, cluster: Cluster) -> Addressing:
 def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> dict[str, T]:
     """Reads all clusters at the same time, and reports those that cannot be read as inconclusive."""
     names = [status.name for status in readable_clusters(judge, overview)]
-    answers, results = at_once({name: partial(read, overview.clusters[name]) for name in names}, PATIENCE), {}
+    answers, results = at_once({name: partial(read, overview.clusters[name]) for name in names}, READ_TIMEOUT), {}
     for name in names:
         if (answer := answers.get(name)) is None or isinstance(answer, Exception):
-            judge.unsure(ClusterSubject(name), f"could not be read: {answer or f'no response within {PATIENCE:g} s'}")
+            judge.unsure(
+                ClusterSubject(name), f"could not be read: {answer or f'no response within {READ_TIMEOUT:g} s'}"
+            )
         else:
             results[name] = answer
     return results

@@ -22,13 +22,13 @@ if TYPE_CHECKING:
 
 FLEET_CONTROLS = ["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:CP-10", "DORA:11"]
 
-PATIENCE = 20.0
+READ_TIMEOUT = 20.0
 """Timeout in seconds for reading one cluster: long enough to tell a slow cluster from an unreachable one."""
 
 
 def look(fleet: Fleet) -> Overview:
     """Reads the status of all clusters in parallel. A cluster that did not start counts as unreachable."""
-    fleet_state = overview.collect_status(fleet, PATIENCE)
+    fleet_state = overview.collect_status(fleet, READ_TIMEOUT)
     fleet_state.sights += [ClusterStatus(name, failure=problem) for name, problem in fleet.broken.items()]
     fleet_state.remarks = overview.remarks(fleet_state.sights, clock.epoch())
     fleet_state.clusters = fleet

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.monitoring import cluster_loss
 from pytest_k8sha.faults.probes.thresholds import within
@@ -97,9 +99,8 @@ def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, 
         return
     names = ", ".join(sorted({alert.name for alert in record.raised}))
     remedy = "shorten the rule's `for`, the interval of its group, or the range in its expression"
-    within(
-        judge, f"{subject}: until {names} fires", fired, objectives.fires, remedy, name=str(subject), code="alert-late"
-    )
+    in_time = partial(within, judge, name=str(subject), about=ref_of(subject))
+    in_time(f"{subject}: until {names} fires", fired, objectives.fires, remedy, code="alert-late")
     if last.alerts is None:
         judge.unsure(subject, f"the alerts could not be read at the end of its loss: {'; '.join(last.rule_errors)}")
     elif not record.loss_alerts(last):
@@ -109,7 +110,7 @@ def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, 
         ("its data returns", record.time_to_data(), "check why its monitoring does not reconnect", "data-stays-away"),
         (f"{names} ends", record.time_to_resolve(), "check the rule's range and `keep_firing_for`", "alert-stays"),
     ):
-        within(judge, f"{subject}: until {event}", duration, objectives.ends, remedy, name=str(subject), code=code)
+        in_time(f"{subject}: until {event}", duration, objectives.ends, remedy, code=code)
 
 
 def _describe_silence(record: LossRecord) -> str:

@@ -128,7 +128,14 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
         judge.ok(f"who {'answered' if trial.no_ledger else 'wrote'} afterwards", ", ".join(serving) + source)
     if trial.no_ledger:
         skip_data_loss(judge, trial)
-    within(judge, "RTO", trial.recovery(), goals.rto, "check the status and the log of the mechanism")
+    within(
+        judge,
+        "RTO",
+        trial.recovery(),
+        goals.rto,
+        "check the status and the log of the mechanism",
+        about=ObjectRef.for_name("RTO"),
+    )
     try:
         parts(trial).measure(judge)
     except Inconclusive as error:
@@ -150,6 +157,7 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
             goals.rto,
             name=trial.first,
             code="outage-on-return",
+            about=ObjectRef.for_name(trial.first),
         )
     judge.timelines.append(trial.timeline)
     if not trial.no_ledger:
@@ -201,6 +209,7 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
             "acknowledge only writes that the standby has, or relax the RPO",
             name=clients,
             code="rpo-exceeded",
+            about=ObjectRef.for_name(clients),
         )
 
 
@@ -281,21 +290,18 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     of users and of the clients that bypass the mechanism."""
     require_ledger(trial.no_ledger)
     acks = sorted((ack for group in trial.acks.values() for ack in group), key=lambda ack: ack.settled)
-    failback_at = trial.home
+    subject, failback_at = ObjectRef.for_name(trial.title), trial.home
     during_fault = [ack for ack in acks if ack.settled < failback_at]
     when = "after the failback was requested, " if trial.returned else f"after {trial.first} was back, "
     # The last write before the failback shows which member has lost the write role since.
     parts = {"": during_fault, when: acks[max(0, len(during_fault) - 1) :]}
     if len({ack.member for ack in acks}) < 2:
-        judge.unsure(
-            ObjectRef.for_name(trial.title),
-            f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}",
-        )
+        judge.unsure(subject, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}")
         return
     for member, answers in (trial.late or {trial.first: 0}).items():
         if not answers:
             judge.unsure(
-                ObjectRef.for_name(trial.title),
+                subject,
                 f"no client wrote to {member} directly after it lost the write role, so a second writer may "
                 f"have gone unnoticed; set members.{member}.url to its direct URL",
             )
@@ -329,18 +335,15 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     require_ledger(trial.no_ledger)
     loss, users = require_losses(trial)["users"], trial.acks["users"]
     standby_writes = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
+    subject = ObjectRef.for_name("failback")
     if not standby_writes:
-        judge.unsure(
-            ObjectRef.for_name("failback"), f"no member took over from {trial.first}, so there was no failback"
-        )
+        judge.unsure(subject, f"no member took over from {trial.first}, so there was no failback")
         return
     failback = trial.returned
     since = failback.fault.start if failback else max(standby_writes.values())
     primary_writes = [ack for ack in users if ack.member == trial.first and ack.invoked > since]
     if not failback and not primary_writes:
-        judge.unsure(
-            ObjectRef.for_name("failback"), f"{trial.first} is reported as active, but accepted no further user write"
-        )
+        judge.unsure(subject, f"{trial.first} is reported as active, but accepted no further user write")
         return
     judge.that(
         bool(primary_writes),

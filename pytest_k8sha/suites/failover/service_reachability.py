@@ -10,7 +10,7 @@ import secrets
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
@@ -33,11 +33,11 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane
 
-    Object = dict[str, Any]
 
 KNOWN = "kubernetes.default.svc:443"
 """An address that pods of every cluster can resolve and reach: the positive control for a failed request."""

@@ -129,6 +129,7 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
         goals.pause,
         "refuse a switchover to an unhealthy member",
         name=trial.second,
+        about=ObjectRef.for_name(trial.second),
     )
 
 
@@ -209,7 +210,7 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
                 ObjectRef.for_name(clients),
                 f"no user got a response between the pause of {goals.pause:g} s and the failback",
             )
-    within(judge, "the pause for users", trial.recovery(), goals.pause, name="users")
+    within(judge, "the pause for users", trial.recovery(), goals.pause, name="users", about=ObjectRef.for_name("users"))
     if trial.no_ledger:
         skip_data_loss(judge, trial)
         return

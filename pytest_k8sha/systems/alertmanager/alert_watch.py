@@ -43,7 +43,7 @@ class Look:
     answered: float
     alerts: Mapping[str, list[Alert]]
     problem: str = ""
-    told: frozenset[str] = frozenset()
+    notified: frozenset[str] = frozenset()
     """The alerts for which a notification was delivered after they began to fire."""
     uncounted: str = ""
     """Why delivered notifications could not be counted."""
@@ -75,7 +75,7 @@ class AlertWatch(Poller):
 
         def notified(name: str, loss: Fault) -> Interval:
             return self._time_until(
-                loss, lambda poll: self._is_routed(name, poll) and bool(name in poll.told or poll.uncounted)
+                loss, lambda poll: self._is_routed(name, poll) and bool(name in poll.notified or poll.uncounted)
             )
 
         self._await(loss, notified, lambda expected: expected.fires)
@@ -84,9 +84,9 @@ class AlertWatch(Poller):
         """Waits until every alert is resolved or has reached its time limit."""
         self._await(given, self.ended, lambda expected: expected.ends)
 
-    def told(self, name: str, loss: Fault) -> Interval:
+    def time_to_notify(self, name: str, loss: Fault) -> Interval:
         """Returns the seconds from the fault until the alert notified a receiver."""
-        return self._time_until(loss, lambda poll: self._is_routed(name, poll) and name in poll.told)
+        return self._time_until(loss, lambda poll: self._is_routed(name, poll) and name in poll.notified)
 
     def ended(self, name: str, given: Fault) -> Interval:
         """Returns the seconds from the end of the fault until the alert was resolved."""

@@ -41,10 +41,10 @@ _LATE_RESOLVE_REMEDY = "look at `keep_firing_for` and at `resolve_timeout`"
 def check_notifications(alerts: Alerts, cluster_lost: Trial, judge: Judge) -> None:
     assert isinstance(cluster_lost.alarm, AlertWatch), alerts  # noqa: S101 - set whenever the plan names alerts
     assert cluster_lost.given  # noqa: S101 - always set by `scenarios.lose`
-    judge_told(judge, cluster_lost.alarm, cluster_lost.fault, cluster_lost.given)
+    judge_notifications(judge, cluster_lost.alarm, cluster_lost.fault, cluster_lost.given)
 
 
-def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) -> None:
+def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) -> None:
     """Checks that each alert is inactive before the fault, notifies a receiver in time, and resolves afterwards."""
     for name, expected in alarm.plan.expected.items():
         alert, before = ObjectRef.for_name(name), alarm.before(loss)
@@ -59,7 +59,7 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
                 code="alert-fires-when-healthy",
             )
         else:
-            notified, fired = alarm.told(name, loss), alarm.fired(name, loss)
+            notified, fired = alarm.time_to_notify(name, loss), alarm.fired(name, loss)
             if fired and not notified.bounded:
                 _report_missing_notification(judge, alert, fired, alarm.hushed(name, fired))
                 continue
@@ -71,6 +71,7 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
                 _LATE_NOTIFICATION_REMEDY,
                 name=name,
                 code="notification-late",
+                about=alert,
             )
             before_restore = alarm.before(restored)
             if notified.bounded and before_restore and not before_restore.alerts[name]:
@@ -90,6 +91,7 @@ def judge_told(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) ->
                     _LATE_RESOLVE_REMEDY,
                     name=name,
                     code="alert-resolves-late",
+                    about=alert,
                 )
 
 

@@ -55,7 +55,9 @@ class Silence:
         fits = [
             None if match is None else match is equal for match, (*_, equal) in zip(matches, self.matchers, strict=True)
         ]
-        return False if False in fits else None if None in fits else True
+        if False in fits:
+            return False
+        return None if None in fits else True
 
 
 def _matches(actual: str | None, value: str, *, regex: bool) -> bool | None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part, parts, started_object, templates
 
-Object = dict[str, Any]
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 def fault_duration(manifest: Object) -> int | None:

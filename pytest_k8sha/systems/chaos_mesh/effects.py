@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.spec import Measure
     from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
 
-Object = dict[str, Any]
 
 MIN_CORES_PER_WORKER = 0.2
 """The minimum rise in a stressed pod's CPU usage, in cores per worker at full load."""

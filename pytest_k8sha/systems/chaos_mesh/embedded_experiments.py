@@ -129,8 +129,10 @@ def parts(manifest: dict[str, Any]) -> list[Part]:
 def started_object(schedule: dict[str, Any]) -> dict[str, Any] | None:
     """Returns the object that a Schedule creates on each run, or None if the block for its ``type`` is missing."""
     spec = schedule.get("spec")
-    kind = str(spec.get("type")) if isinstance(spec, dict) else ""
-    inner = spec.get("workflow" if kind == "Workflow" else BLOCKS.get(kind)) if isinstance(spec, dict) else None
+    if not isinstance(spec, dict):
+        return None
+    kind = str(spec.get("type"))
+    inner = spec.get("workflow" if kind == "Workflow" else BLOCKS.get(kind))
     return {**schedule, "kind": kind, "spec": inner} if isinstance(inner, dict) else None
 
 

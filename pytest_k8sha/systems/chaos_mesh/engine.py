@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.core.errors import Inconclusive, UsageError
@@ -35,13 +35,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.engine import Plan, Target
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
     from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoveryStep
 
-Object = dict[str, Any]
 
 PAUSED = "experiment.chaos-mesh.org/pause"
 ABORTED = "workflow.chaos-mesh.org/abort"
@@ -257,7 +257,7 @@ class ChaosMesh:
             status = Status.of(obj)
             if not status.injected:
                 return effect_absent(
-                    f"not injected: {status.told(self._events(kind, namespace, name))}{self._health()}"
+                    f"not injected: {status.describe(self._events(kind, namespace, name))}{self._health()}"
                 )
             peers = {name_of(pod) for selected in self._peers.values() for pod in selected}
             unexpected = set(status.pods) - self._names() - peers
@@ -377,7 +377,7 @@ class ChaosMesh:
             status = Status.of(self._cluster.resource(API_VERSION, child_kind).find(meta["name"], namespace) or {})
             if status.ever_injected if part.one_shot else status.injected:
                 return ""
-            reason = f"{child_kind} {meta['name']} is not injected: {status.told()}"
+            reason = f"{child_kind} {meta['name']} is not injected: {status.describe()}"
         return reason
 
     # --- helpers -----------------------------------------------------------------------------------------------------

@@ -112,7 +112,7 @@ class ForcedRecovery:
         if self.kind in PARENT_KINDS:
             self._recover_children()
         leftovers = MeshLeftovers(self.client, self.kind, f"{self.namespace}/{self.name}", self.steps)
-        leftovers.sweep(felt=self._was_injected, unrecovered=self._unrecovered_pods)
+        leftovers.sweep(injected=self._was_injected, unrecovered=self._unrecovered_pods)
         leftovers.restore(self.pods)
         if self.kind not in TRACEABLE_KINDS:
             leftovers.replace(self._unrecovered_pods, "the fault was not undone in it")
@@ -181,7 +181,7 @@ class ForcedRecovery:
         deleted = self._wait_for_step(name)
         if not deleted:
             status = self._status()
-            outcome += f"; {status.told()}" if status else ""
+            outcome += f"; {status.describe()}" if status else ""
             deleted = status is None
         self.steps.add(name, began, f"{outcome}; gone" if deleted else outcome)
         return deleted

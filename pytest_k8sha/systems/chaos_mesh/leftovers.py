@@ -10,7 +10,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
@@ -23,10 +23,9 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.clusters.kube.resources import Object, Resource
     from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoverySteps
 
-Object = dict[str, Any]
 
 CHILDREN = {"NetworkChaos": "PodNetworkChaos", "IOChaos": "PodIOChaos", "HTTPChaos": "PodHttpChaos"}
 """The per-pod kind that holds the daemon's configuration for each experiment kind. Each entry names its source
@@ -53,8 +52,8 @@ class MeshLeftovers:
     source: str
     steps: RecoverySteps
 
-    def sweep(self, *, felt: bool = True, unrecovered: Collection[str] = ()) -> None:
-        """Removes the experiment's entries from the per-pod objects. If ``felt`` is false, the fault was never
+    def sweep(self, *, injected: bool = True, unrecovered: Collection[str] = ()) -> None:
+        """Removes the experiment's entries from the per-pod objects. If ``injected`` is false, the fault was never
         injected, so this does not wait for the daemons: they cannot undo what they could not apply. ``unrecovered``
         are pods whose daemon must confirm the change even if the controller has already removed the entries.
 
@@ -85,7 +84,7 @@ class MeshLeftovers:
             child_object["metadata"]
             for child_object in items
             if child_object in swept or _key(child_object["metadata"]) in unrecovered
-            if felt and "observedGeneration" in (child_object.get("status") or {})
+            if injected and "observedGeneration" in (child_object.get("status") or {})
         ]
         for key, why in self._wait_for_daemons(resource, awaited).items():
             self._replace(key, f"its daemon did not apply the change: {why}")

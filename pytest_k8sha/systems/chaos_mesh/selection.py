@@ -15,7 +15,7 @@ from pytest_k8sha.clusters.kube.selectors import selects
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-Object = dict[str, Any]
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 @dataclass(frozen=True)

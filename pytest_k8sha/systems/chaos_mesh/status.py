@@ -120,7 +120,7 @@ class Status:
         """``NAMESPACE/NAME`` of each pod that was selected, in order."""
         return tuple(dict.fromkeys(record.pod for record in self.records))
 
-    def told(self, events: tuple[str, ...] = ()) -> str:
+    def describe(self, events: tuple[str, ...] = ()) -> str:
         """Summarizes the status, with the controller's error if there is one. ``events`` are the object's events, which
         are the only place that reports an empty selection."""
         if not self.records:

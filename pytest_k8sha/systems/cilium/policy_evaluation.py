@@ -74,7 +74,9 @@ def read(view: ClusterView) -> Cilium | None:
         raise NotEvaluated("several ConfigMaps named cilium-config have different policy settings")
     if settings and "label-prefix-file" in settings[0]:
         raise NotEvaluated("label-prefix-file in cilium-config decides which labels policies see")
-    return Cilium(view, policies, settings[0] if settings else None) if policies or settings else None
+    if not (policies or settings):
+        return None
+    return Cilium(view, policies, settings[0] if settings else None)
 
 
 class Cilium(NetworkPlugin):

@@ -118,6 +118,7 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
         plan.max_age,
         "take snapshots more often, and check that they are stored",
         name=name,
+        about=ObjectRef.for_name(name),
     )
 
 
@@ -328,9 +329,25 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     remedy = "take snapshots more often"
     if drill.source is None:
         inject = drill.inject + Interval.exactly(clock.epoch() - clock.now())
-        check_age(judge, reliability.RPO, snapshot_time.moment(drill.taken.content), inject, objectives.rpo, remedy)
+        check_age(
+            judge,
+            reliability.RPO,
+            snapshot_time.moment(drill.taken.content),
+            inject,
+            objectives.rpo,
+            remedy,
+            about=ObjectRef.for_name(reliability.RPO),
+        )
     else:
-        within(judge, OWN, drill.loss.rpo(drill.inject), objectives.rpo, remedy, name="RPO")
+        within(
+            judge,
+            OWN,
+            drill.loss.rpo(drill.inject),
+            objectives.rpo,
+            remedy,
+            name="RPO",
+            about=ObjectRef.for_name("RPO"),
+        )
         judge.skip(reliability.RPO, "it depends on your own snapshots: name one in the restore plan (etcd.snapshot)")
 
 
@@ -352,6 +369,13 @@ def soon_back(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     """Checks that the API is available again within the RTO, as measured by an open-loop probe."""
     if drill.rto is None:
         raise Inconclusive("no request of the probe failed during the restore, so there was no outage to measure")
-    within(judge, "RTO", drill.rto, objectives.rto, "rehearse the restore, and have its commands ready")
+    within(
+        judge,
+        "RTO",
+        drill.rto,
+        objectives.rto,
+        "rehearse the restore, and have its commands ready",
+        about=ObjectRef.for_name("RTO"),
+    )
     if drill.rta is not None:
         drill.rta.measure(judge)

@@ -6,7 +6,7 @@ Either the listeners for the host do not allow the tenant's namespace, or an adm
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import Inconclusive
@@ -29,11 +29,11 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant
     from pytest_k8sha.systems.gateway_api.objects import Listener
 
-Object = dict[str, Any]
 
 NO_GATEWAY = {"name": "k8sha-nonexistent"}
 """The parent of the objects that the check stores, so that no controller serves them."""

@@ -50,7 +50,7 @@ def preflight(engine: str = "") -> list[Prerequisite]:
     return [*needs, *_rootless(info, version), *_disk(root), *_inotify(), *_cgroup(version)]
 
 
-def demand(engine: str = "") -> list[Prerequisite]:
+def require_prerequisites(engine: str = "") -> list[Prerequisite]:
     """Raises `EnvironmentFailure` with all unmet requirements; returns the warnings."""
     needs = preflight(engine)
     missing = [need for need in needs if need.needed and not need.ok]

@@ -29,7 +29,7 @@ from pytest_k8sha.systems.kind.faults import KindFaults
 from pytest_k8sha.systems.kind.images import Images
 from pytest_k8sha.systems.kind.logs import Logs
 from pytest_k8sha.systems.kind.options import KindOptions
-from pytest_k8sha.systems.kind.preflight import demand, preflight, start_remedy
+from pytest_k8sha.systems.kind.preflight import preflight, require_prerequisites, start_remedy
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -75,7 +75,7 @@ class KindProvider(Provider):
         """
         options = request.options
         assert isinstance(options, KindOptions)  # noqa: S101 - the registry pairs provider and options
-        warnings = demand(options.engine)
+        warnings = require_prerequisites(options.engine)
         engine = Engine.find(options.engine)
         if request.argument:
             return self._adopt(request, options, engine, request.argument)
@@ -245,7 +245,8 @@ class KindProvider(Provider):
     def _bring_up(
         self, request: Request, options: KindOptions, kind: Kind, cluster: str, deadline: clock.Deadline
     ) -> dict[str, float]:
-        count = "from a file" if options.config else f"with {options.nodes} node{'s' if options.nodes > 1 else ''}"
+        nodes = "nodes" if options.nodes > 1 else "node"
+        count = "from a file" if options.config else f"with {options.nodes} {nodes}"
         kubeconfig = request.place / "kubeconfig"
         for attempt in range(1, _TRIES + 1):
             request.progress(f"creating a kind cluster {count}" + (" (again)" if attempt > 1 else ""))

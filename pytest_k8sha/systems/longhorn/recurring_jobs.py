@@ -6,7 +6,7 @@ A job runs for the volumes of its namespace with the label of its name, or of on
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated
@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
 
-Object = dict[str, Any]
 
 API_VERSION = "longhorn.io/v1beta2"
 

@@ -47,7 +47,8 @@ class MysqlSession:
             members = self._rows("SELECT member_id, member_state FROM performance_schema.replication_group_members")
             state = replace(state, members=members)
         renamed = _is_at_least(state, 8, 0, 22)
-        show = "ALL SLAVES" if state.is_mariadb else "REPLICA" if renamed else "SLAVE"
+        replica = "REPLICA" if renamed else "SLAVE"
+        show = "ALL SLAVES" if state.is_mariadb else replica
         channels = self._rows(f"SHOW {show} STATUS")
         channels = [row for row in channels if not row.get("channel_name", "").startswith("group_replication_")]
         replicas = []

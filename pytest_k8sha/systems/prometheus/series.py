@@ -79,10 +79,10 @@ class Series:
         """Returns the result that a comparison has for all possible values; None if it depends on them."""
         if operator in {"<", "<="}:
             return other.compare(MIRRORED[operator], self)
-        if operator == ">":
-            return True if self.low > other.high else False if self.high <= other.low else None
-        if operator == ">=":
-            return True if self.low >= other.high else False if self.high < other.low else None
+        if operator in {">", ">="}:
+            always = self.low > other.high if operator == ">" else self.low >= other.high
+            never = self.high <= other.low if operator == ">" else self.high < other.low
+            return always if always or never else None
         if self.high < other.low or self.low > other.high:
             return operator == "!="
         return operator == "==" if self.low == self.high == other.low == other.high else None

@@ -139,7 +139,14 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         written = Interval.exactly(newest.modified)
         subject = f"{plan.name}: age of {newest.key}"
         check_age(
-            judge, subject, written, store.now, plan.max_age, "find out why the backup job stopped", name=plan.name
+            judge,
+            subject,
+            written,
+            store.now,
+            plan.max_age,
+            "find out why the backup job stopped",
+            name=plan.name,
+            about=store,
         )
 
 

@@ -150,7 +150,9 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
     # A backup spans an interval. Its age counts from its start, and timestamps have one-second resolution.
     start, end = (stored.moment(key) for key in ("startTimestamp", "completionTimestamp"))
     backup_time = Interval(start, max(start, end) + 1)
-    check_age(judge, f"{name}: age", backup_time, now, plan.max_age, "schedule backups more often", name=name)
+    check_age(
+        judge, f"{name}: age", backup_time, now, plan.max_age, "schedule backups more often", name=name, about=stored
+    )
     expires = stored.moment("expiration")
     judge.that(
         expires > now.hi,
@@ -168,12 +170,10 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
     server's time plus the clock skew in Velero's last status update of a storage location. Returns None, with an
     inconclusive finding, if there is no such update or the skew exceeds the maximum backup age."""
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
+    subject = ObjectRef.for_name("Velero's clock")
     newest_skew = max(filter(None, map(_skew, locations)), key=lambda sample: sample[0], default=None)
     if newest_skew is None:
-        judge.unsure(
-            ObjectRef.for_name("Velero's clock"),
-            "no storage location reports it, so the age of backups cannot be determined",
-        )
+        judge.unsure(subject, "no storage location reports it, so the age of backups cannot be determined")
         return None
     skew = newest_skew[1]
     least = max(skew.lo, min(0.0, skew.hi))
@@ -182,7 +182,7 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
         problem = (
             f"it and the API server's are {skew.off:.0f} s apart, more than the objective: the age cannot be determined"
         )
-        judge.unsure(ObjectRef.for_name("Velero's clock"), problem)
+        judge.unsure(subject, problem)
         return None
     return control_plane.clock(cluster) + skew
 
@@ -289,7 +289,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
                 about=namespace,
             )
             continue
-        last[subject] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
+        last[space] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
         kept = max(float(duration(b["spec"].get("ttl") or "0s")) for b in newest.values())
         judge.that(
             kept >= plan.store.retention,
@@ -301,9 +301,10 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
             about=namespace,
         )
     if last and (now := clock(judge, cluster, plan)):
-        for subject, start in last.items():
-            begun = Interval(start, start + 1)
-            check_age(judge, f"{subject}: age", begun, now, plan.max_age, "run the schedule more often", name=subject)
+        for space, start in last.items():
+            subject, namespace = f"namespace {space}", ObjectRef.for_namespace(space)
+            begun, remedy = Interval(start, start + 1), "run the schedule more often"
+            check_age(judge, f"{subject}: age", begun, now, plan.max_age, remedy, name=subject, about=namespace)
 
 
 def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:

@@ -11,12 +11,12 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.modifiers import Modifiers
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
-Object = dict[str, Any]
 
 WAITS = frozenset({"restore-wait", "restic-wait"})
 """The init containers that make a pod wait until Velero has restored its volumes."""
@@ -117,7 +117,3 @@ def map_namespaces(obj: Mapping[str, Any], mapping: Mapping[str, str]) -> Object
             if subject.get("namespace") in mapping:
                 subject["namespace"] = mapping[subject["namespace"]]
     return mapped
-
-
-# Names of earlier releases.
-after = expected_objects

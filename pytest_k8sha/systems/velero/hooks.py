@@ -166,7 +166,3 @@ def _among(name: str, included: list[str] | None, excluded: list[str] | None) ->
     return any(fnmatchcase(name, pattern) for pattern in included or ["*"]) and not any(
         fnmatchcase(name, pattern) for pattern in excluded or []
     )
-
-
-# Names of earlier releases.
-ran = judge_backup_hooks

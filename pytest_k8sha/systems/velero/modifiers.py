@@ -25,9 +25,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.errors import FileProblem
-
-Object = dict[str, Any]
 
 
 def _as_text(value: Any) -> Any:

@@ -198,7 +198,3 @@ def _report(judge: Judge, claim: Key, subject: str, result: tuple[Verdict, str],
         judge.unsure(subject, reason, about=claim)
     else:
         judge.that(verdict is Verdict.PASSED, subject, seen=reason, remedy=remedy, code=code, about=claim)
-
-
-# Names of earlier releases.
-saved = judge_volume_data

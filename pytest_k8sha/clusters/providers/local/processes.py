@@ -103,7 +103,12 @@ class Child:
             await asyncio.sleep(0.01)
 
     def as_dict(self) -> dict[str, Any]:
-        state = "stopped" if not self.wanted else "frozen" if self.frozen else "running" if self.running else "failed"
+        if not self.wanted:
+            state = "stopped"
+        elif self.frozen:
+            state = "frozen"
+        else:
+            state = "running" if self.running else "failed"
         program = self.program
         return {
             "name": self.name,

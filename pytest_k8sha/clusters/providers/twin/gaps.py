@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of
 from pytest_k8sha.clusters.providers.twin import policies, versions
 from pytest_k8sha.clusters.providers.twin.definitions import HAD_WEBHOOK
 from pytest_k8sha.clusters.providers.twin.resources import API_SERVICES, BUILT_IN_GROUPS, DEFINITIONS
+from pytest_k8sha.core import text
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:
@@ -72,8 +73,7 @@ def aggregated_apis(snapshot: ClusterSnapshot) -> Iterator[str]:
 
 
 def listed(names: Iterable[str]) -> str:
-    ordered = sorted(names)
-    return ", ".join(ordered[:_SHOWN]) + (f" and {len(ordered) - _SHOWN} more" if len(ordered) > _SHOWN else "")
+    return text.listed(sorted(names), _SHOWN)
 
 
 def _names(snapshot: ClusterSnapshot, resource: str) -> set[str]:

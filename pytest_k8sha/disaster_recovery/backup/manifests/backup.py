@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.resources import Object
 
-Object = dict[str, Any]
 
 METADATA = "metadata.json"
 KIND = "k8sha.dev/manifest-backup"

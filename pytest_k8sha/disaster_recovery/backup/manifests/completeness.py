@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.rules.judge import Judge
-
-Object = dict[str, Any]
 
 
 class Class(StrEnum):
@@ -88,10 +88,7 @@ def compare(
 
 def _classify(expected: Object, actual: Object) -> tuple[Class, str]:
     paths = normalize.differences(normalize.normal(_in_version(expected, actual)), normalize.normal(actual))
-    if not paths:
-        return Class.EQUAL, ""
-    rest = f" and {len(paths) - 3} more" if len(paths) > 3 else ""
-    return Class.DIFFERENT, f"{', '.join(paths[:3])}{rest}"
+    return (Class.DIFFERENT, listed(paths)) if paths else (Class.EQUAL, "")
 
 
 def _in_version(expected: Object, actual: Object) -> Object:

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
 
-Object = dict[str, Any]
 
 FIELD_MANAGER = "pytest-k8sha-restore"
 _LAST = ("apiregistration.k8s.io", "admissionregistration.k8s.io")

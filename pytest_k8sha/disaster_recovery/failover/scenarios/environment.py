@@ -196,7 +196,3 @@ def home(path: Path, clusters: Mapping[str, Cluster] | None = None) -> None:
     patched = mechanism(plan, path.parent, clusters)
     if patched.status().active != plan.names[0]:
         back(plan, patched)
-
-
-# Names of earlier releases.
-Stage = DrillEnvironment

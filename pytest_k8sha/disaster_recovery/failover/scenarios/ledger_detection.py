@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Service
 
-PATIENCE = 30.0
+STARTUP_TIMEOUT = 30.0
 """Seconds to wait for the first response that is not a server error."""
 _PAYLOAD = b"azhzaGE="
 _REQUEST_TIMEOUT = 10.0
@@ -70,9 +70,9 @@ def first_answer(method: str, url: str, body: bytes | None = None, *, remedy: st
 
     name = f"{method} {Target(url).name}"
     try:
-        return eventually(request, what=f"an answer to {name}", timeout=PATIENCE)
+        return eventually(request, what=f"an answer to {name}", timeout=STARTUP_TIMEOUT)
     except WaitTimeout as error:
-        raise Inconclusive(f"{name} failed for {PATIENCE:g} s: {error.last}", remedy=remedy) from error
+        raise Inconclusive(f"{name} failed for {STARTUP_TIMEOUT:g} s: {error.last}", remedy=remedy) from error
 
 
 def _is_ledger(reply: http_request.Reply) -> bool:

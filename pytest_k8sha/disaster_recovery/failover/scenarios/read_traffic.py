@@ -53,7 +53,7 @@ class ReadTraffic(Traffic):
         self.neighbours = {}
 
     def __enter__(self) -> Self:
-        target, startup_timeout = self._target(), ledger_detection.PATIENCE
+        target, startup_timeout = self._target(), ledger_detection.STARTUP_TIMEOUT
         self.by_status = not (target.instance or target.parse)
         self._poll()
         self.measurement = Measurement()

@@ -77,9 +77,10 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     # Users may not notice the loss of the API servers. Every other fault must affect them, and one request that failed
     # by chance does not show that.
     serving = {a.member for a in trial.acks["users"] if trial.inject.hi < a.invoked and a.settled < restored.start}
-    harmless = not trial.felt(until=restored.start) or trial.recovery().hi <= stage.plan.objectives.rto
+    unnoticed = not trial.affected_users(until=restored.start)
+    harmless = unnoticed or trial.recovery().hi <= stage.plan.objectives.rto
     stayed = not taken_over and stage.first in serving if stage.no_ledger else serving <= {stage.first}
-    if part is not SERVERS and harmless and trial.by_status and (stayed or not trial.felt(until=restored.start)):
+    if part is not SERVERS and harmless and trial.by_status and (stayed or unnoticed):
         raise Inconclusive(
             f"{part.title}: the responses do not show that users left {stage.first}", remedy=NAME_THE_MEMBER
         )
@@ -272,7 +273,3 @@ def _stale_member_responses(
             direct_clients = traffic.neighbours.get(demoted)
             late[demoted] = direct_clients.answered(takeover, min(until, reachable_until)) if direct_clients else 0
     return late
-
-
-# Names of earlier releases.
-ordered = planned_switch

@@ -274,7 +274,7 @@ class Traffic:
         return f"{self.service.url.rstrip('/')}/{ledger_id}"
 
 
-def forget(url: str, patience: float) -> None:
+def forget(url: str, timeout: float) -> None:
     """Deletes a ledger from the service, retrying until it responds. A ledger that is already gone is not an error.
 
     Raises `WaitTimeout`, and `EnvironmentFailure` if the service refuses.
@@ -291,4 +291,4 @@ def forget(url: str, patience: float) -> None:
             raise EnvironmentFailure(f"DELETE {url} returned {reply.status}: {reply.text[:200]}")
         return True
 
-    eventually(deleted, what=f"{url} is removed", timeout=patience)
+    eventually(deleted, what=f"{url} is removed", timeout=timeout)

@@ -99,7 +99,7 @@ class Trial:
         """Whether the second member ever served users."""
         return any(ack.member == self.second for ack in self.acks["users"])
 
-    def felt(self, until: float) -> bool:
+    def affected_users(self, until: float) -> bool:
         """Whether a user request failed between the first fault and ``until``."""
         samples = [sample for outage in self.outages.values() for sample in outage.samples]
         begun, harmless = self.fault.start, {Outcome.OK, Outcome.MISSED}

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
 
 SERVICE = "pytest_k8sha.systems.haproxy.example.service"
-PATIENCE = 12.0
+REQUEST_TIMEOUT = 12.0
 """Timeout in seconds for a member's requests. A standby that needs half of it for a copy may not take over."""
 
 QUICK = {"every": "300ms", "timeout": "1s", "lease": "3s", "cooldown": "6m", "failbackAfter": "1s"}
@@ -135,7 +135,7 @@ class ExampleEnvironment:
             arbiter=arbiter,
             peers=peers,
             token=token,
-            patience=PATIENCE,
+            timeout=REQUEST_TIMEOUT,
         )
         file = self._folder / f"{name}.json"
         file.touch(mode=0o600)

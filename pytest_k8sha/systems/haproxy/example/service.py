@@ -55,8 +55,8 @@ _BACKOFF_RESET = 30.0
 class ConfigMapRecords:
     """The records in the cluster, each a ConfigMap. Raises `ApiError` and `TransportError`."""
 
-    def __init__(self, client: Client, namespace: str, patience: float) -> None:
-        self._client, self._timeout = client, patience
+    def __init__(self, client: Client, namespace: str, timeout: float) -> None:
+        self._client, self._timeout = client, timeout
         self._space = f"/api/v1/namespaces/{namespace}"
         self._path = f"{self._space}/configmaps"
 
@@ -136,13 +136,13 @@ class Service:
     def _copied(self, term: int, records: dict[str, str]) -> bool:
         """Replicates records within half of the request timeout, since a user waits for both the write and its
         copies."""
-        timeout = self.settings.patience / 2
+        timeout = self.settings.timeout / 2
         return all(self._sent(url, "PUT", records, term, timeout) for url in self.settings.peers.values())
 
-    def _tell(self, url: str, method: str, path: str, term: int, text: str = "", patience: float = 0.0) -> int:
-        headers, patience = {**self.settings.headers, "X-Term": str(term)}, patience or self.settings.patience
+    def _tell(self, url: str, method: str, path: str, term: int, text: str = "", timeout: float = 0.0) -> int:
+        headers, timeout = {**self.settings.headers, "X-Term": str(term)}, timeout or self.settings.timeout
         try:
-            return http_request.ask(method, url + path, text.encode(), timeout=patience, headers=headers).status
+            return http_request.ask(method, url + path, text.encode(), timeout=timeout, headers=headers).status
         except http_request.FAILURES:
             return 0
 
@@ -179,11 +179,11 @@ class Service:
             url, "PUT", {name: ours[name] for name in ours.keys() - identical}, term
         )
 
-    def _sent(self, url: str, method: str, records: dict[str, str], term: int, patience: float = 0.0) -> bool:
+    def _sent(self, url: str, method: str, records: dict[str, str], term: int, timeout: float = 0.0) -> bool:
         """Sends records, and returns whether all arrived. Those that did need not be sent again."""
 
         def send(name: str) -> bool:
-            return self._tell(url, method, f"/copies/{name}", term, records[name], patience) == 200
+            return self._tell(url, method, f"/copies/{name}", term, records[name], timeout) == 200
 
         if len(records) < 2:  # a single user write needs no thread pool
             return all(map(send, records))
@@ -279,7 +279,7 @@ def serve(
     guard = Guard(cluster=settings.member, ceiling=Impact.DISRUPT, run=run)
     connect = kubeconfig.load(settings.kubeconfig, settings.context).connector(private)
     client = Client(connect, guard=guard, private=private, who="example")
-    service = kind(settings, records(client, settings.namespace, settings.patience))
+    service = kind(settings, records(client, settings.namespace, settings.timeout))
     server = Server(settings.listen, service.answer, threads=48)
 
     def renew() -> None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 @dataclass(frozen=True)
 class Settings:
     """``private`` is the run's folder (0700) for credential files; it is removed with the run, however this process
-    exits. ``arbiter`` and ``peers`` are URLs; ``patience`` is the timeout in seconds for this member's requests."""
+    exits. ``arbiter`` and ``peers`` are URLs; ``timeout`` applies to this member's requests, in seconds."""
 
     member: str
     listen: str
@@ -20,7 +20,7 @@ class Settings:
     arbiter: str
     peers: dict[str, str]
     token: str
-    patience: float
+    timeout: float
 
     @property
     def headers(self) -> dict[str, str]:

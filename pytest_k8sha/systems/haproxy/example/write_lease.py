@@ -47,9 +47,9 @@ class WriteLease:
                 "level": list(self._settings.peers) if self._level else [],
                 "word": self._word,
             }
-            url, patience, headers = f"{self._settings.arbiter}/lease", self._settings.patience, self._settings.headers
+            url, timeout, headers = f"{self._settings.arbiter}/lease", self._settings.timeout, self._settings.headers
             try:
-                reply = http_request.ask("POST", url, json.dumps(request).encode(), timeout=patience, headers=headers)
+                reply = http_request.ask("POST", url, json.dumps(request).encode(), timeout=timeout, headers=headers)
                 lease = json.loads(reply.body)
             except (*http_request.FAILURES, ValueError):
                 return False  # the current lease lasts until it expires
