@@ -17,7 +17,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.conclusion import describe
 from tests.drill_files import drill_file
-from tests.integration.commands import PATIENCE, Home
+from tests.integration.commands import COMMAND_TIMEOUT, Home
 
 WAITS, SECONDS = 20, 3
 KILLED = """
@@ -62,7 +62,7 @@ def kills(home: Home, count: int) -> None:
         for index in range(count):
             line, out = 2 + index * (length - 2) // count, home.work / f"out-{index}"
             drill = home.start("drill", "run", path, "--out", out)
-            eventually(partial(has_lines, out, line), timeout=PATIENCE, interval=0.01, growth=1.0)
+            eventually(partial(has_lines, out, line), timeout=COMMAND_TIMEOUT, interval=0.01, growth=1.0)
             drill.signal(signal.SIGKILL)
             drill.wait(60)
             code = home.run("recover").code

@@ -22,7 +22,7 @@ from pytest_k8sha.core.wait import eventually
 from tests.mutants.fleets import await_leaders
 
 COMMAND = [sys.executable, "-m", "pytest_k8sha.cli"]
-PATIENCE = 600.0
+COMMAND_TIMEOUT = 600.0
 """Seconds for a command that makes clusters: a machine that runs much beside takes minutes for what takes seconds."""
 ROOT = Path(__file__).parents[2]
 
@@ -64,11 +64,11 @@ class Home:
             "COLUMNS": "120",
         }
 
-    def run(self, *words: str | Path, timeout: float = PATIENCE, **env: str) -> processes.Completed:
+    def run(self, *words: str | Path, timeout: float = COMMAND_TIMEOUT, **env: str) -> processes.Completed:
         """The command, to its end."""
         return processes.run([*COMMAND, *words], timeout=timeout, env={**self.env, **env}, cwd=self.work, check=False)
 
-    def json(self, *words: str | Path, timeout: float = PATIENCE) -> Any:
+    def json(self, *words: str | Path, timeout: float = COMMAND_TIMEOUT) -> Any:
         """What the command prints with ``--json``; its standard output must be that and nothing else."""
         done = self.run(*words, "--json", timeout=timeout)
         return json.loads(done.stdout)

@@ -100,11 +100,11 @@ class Doubles(Service):
     """Tells of the first record of each book twice, as a service does whose retries write once more."""
 
     def _book(self, asked: Request, book: str, number: str = "") -> Response:
-        told = super()._book(asked, book, number)
-        if not isinstance(told.body, dict):
-            return told
-        pairs = [list(pair) for pair in told.body.items()]
-        return replace(told, body=[*pairs, *pairs[:1]])
+        response = super()._book(asked, book, number)
+        if not isinstance(response.body, dict):
+            return response
+        pairs = [list(pair) for pair in response.body.items()]
+        return replace(response, body=[*pairs, *pairs[:1]])
 
 
 # In this order: who writes too long has to hear of the next writer before a copy is put aside.

@@ -40,7 +40,7 @@ def make(
     name: str,
     owner: ProcessId | None,
     *,
-    told: Callable[[str], None] | None = None,
+    on_progress: Callable[[str], None] | None = None,
     **options: Any,
 ) -> Made:
     """A cluster called ``name`` in a folder of its own below ``base``, which ends with ``owner``; ``told`` hears what
@@ -52,8 +52,8 @@ def make(
 
     def progress(text: str) -> None:
         said.append(text)
-        if told:
-            told(text)
+        if on_progress:
+            on_progress(text)
 
     order = Request(
         name, None, provider.options.model_validate({"start_timeout": 600, **options}), place, journal, progress, owner

@@ -25,7 +25,7 @@ from tests.child import LIGHT
 from tests.drill_files import drill_file
 from tests.integration.commands import COMMAND, Home
 
-PATIENCE = 180.0
+COMMAND_TIMEOUT = 180.0
 BREAK = "{name: break, command: rm up, event: fault, rollback: [{name: mend, command: touch up}]}"
 
 
@@ -66,9 +66,11 @@ def test_live_view_takes_an_answer(home: Home, service: str) -> None:
     with subprocess.Popen(argv, stdin=terminal, stdout=terminal, stderr=terminal, env=env, cwd=home.work) as drill:
         try:
             expected = ("next manual step: 2 Repair [bold]?", "since the fault", " left", "DOWN", "answer>")
-            eventually(lambda: shows(*expected), timeout=PATIENCE, growth=1.0, describe=lambda _: str(output[-3000:]))
+            eventually(
+                lambda: shows(*expected), timeout=COMMAND_TIMEOUT, growth=1.0, describe=lambda _: str(output[-3000:])
+            )
             os.write(screen, "yex\x7fs\n李伟\n".encode())
-            eventually(lambda: shows() and drill.poll() is not None, timeout=PATIENCE, growth=1.0)
+            eventually(lambda: shows() and drill.poll() is not None, timeout=COMMAND_TIMEOUT, growth=1.0)
         finally:
             drill.kill()
             os.close(screen)
@@ -119,10 +121,10 @@ def test_interrupted_drill(home: Home, number: signal.Signals) -> None:
     path = drill_file(home.work, body)
     drill = home.start("drill", "run", path)
     try:
-        eventually((home.work / "hung").exists, timeout=PATIENCE)
+        eventually((home.work / "hung").exists, timeout=COMMAND_TIMEOUT)
     finally:
         drill.signal(number)
-        code = drill.wait(PATIENCE)
+        code = drill.wait(COMMAND_TIMEOUT)
     if number is signal.SIGTERM:
         assert (code, result_of(home).end.status, (home.work / "change").exists()) == (130, "aborted", False)
         return
@@ -141,7 +143,7 @@ def test_pytest_runs_drills_that_are_named(home: Home) -> None:
     drill_file(drills, "steps: [{name: a, manual: {question: b}}]", "manual")
     tests = "def test_passes(): pass\ndef test_fails(): assert 1 == 2\ndef test_skips(): pytest.skip('no service')"
     (drills / "service.py").write_text(f"import pytest\n{tests}\n")
-    run = partial(processes.run, timeout=PATIENCE, env=home.env, cwd=home.work, check=False)
+    run = partial(processes.run, timeout=COMMAND_TIMEOUT, env=home.env, cwd=home.work, check=False)
     assert run([sys.executable, "-m", "pytest", *LIGHT, "."]).code == pytest.ExitCode.NO_TESTS_COLLECTED
     output = run([sys.executable, "-m", "pytest", *LIGHT, "drills/"]).stdout
     assert "2 failed, 1 passed, 1 skipped" in output

@@ -20,7 +20,7 @@ from pytest_k8sha.disaster_recovery.failover import plan
 from pytest_k8sha.systems.etcd import snapshot
 from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 from tests.drill_files import drill_file
-from tests.integration.commands import PATIENCE, Home
+from tests.integration.commands import COMMAND_TIMEOUT, Home
 
 CLUSTERS = {"east": "east=local,nodes=6,zones=3,toleration=2", "west": "west=local,toleration=2"}
 """As the bundled drills order them."""
@@ -158,7 +158,7 @@ def test_killed_drill_is_taken_back(home: Home, tmp_path: Path) -> None:
     target = home.json("drill", "check", path)["actions"]["1"]
     drill = home.start("drill", "run", path, "--out", tmp_path)
     try:
-        eventually(lambda: list(home.state.glob("drills/*/*.question")) or drill.code, timeout=PATIENCE)
+        eventually(lambda: list(home.state.glob("drills/*/*.question")) or drill.code, timeout=COMMAND_TIMEOUT)
     finally:
         drill.signal(signal.SIGKILL)
         drill.wait(60)

@@ -23,7 +23,7 @@ from pytest_k8sha.disaster_recovery.continuity import drill_record
 from tests import detection, example_system
 from tests.drill_files import drill_file
 from tests.example_system import CHECK, FIXTURES, MUTANT, broken, good
-from tests.integration.commands import PATIENCE, Home
+from tests.integration.commands import COMMAND_TIMEOUT, Home
 
 CLUSTER = "cache=local,nodes=1,audit=metadata"
 
@@ -67,7 +67,7 @@ def apply(home: Home, objects: list[dict[str, Any]]) -> None:
 
 def run_pytest(home: Home, *arguments: str | Path) -> processes.Completed:
     command = [sys.executable, "-m", "pytest", "--k8sha-cluster", CLUSTER, *arguments]
-    return processes.run(command, env=home.env, cwd=home.work, timeout=PATIENCE, check=False)
+    return processes.run(command, env=home.env, cwd=home.work, timeout=COMMAND_TIMEOUT, check=False)
 
 
 def requests_of(home: Home, record: Path) -> set[tuple[str, str]]:

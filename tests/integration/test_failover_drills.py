@@ -57,7 +57,7 @@ ORDERS = [f"{name}=local,{SMALL}" for name in ("east", "west")]
 LIGHT = {"service": {"rate": 5}}
 """Half of the usual requests: each write of the example is a ConfigMap in both clusters."""
 TIMEOUT = 900.0
-TOLD = ("FLT-ALR-001", "FLT-ALR-002")
+ALERT_CHECKS = ("FLT-ALR-001", "FLT-ALR-002")
 LOSSES = {"FLT-LOS-001", "FLT-LOS-002", "FLT-LOS-003", "FLT-PTH-001", "FLT-PTH-002"}
 """The checks that measure a recovery time."""
 
@@ -92,7 +92,7 @@ class Pair:
         return [*argv, f"--k8sha-failover={plan}", f"--k8sha-record={record}", *[CHECKS.nodes[c] for c in checks]]
 
     @contextmanager
-    def told(self, name: str, *, heard: bool = True) -> Iterator[list[dict[str, Any]]]:
+    def alerting_plan(self, name: str, *, heard: bool = True) -> Iterator[list[dict[str, Any]]]:
         """Patches of a plan: who tells of a loss, if anybody can. Alerts that never end are not another world's."""
         if self.untold:
             yield []
@@ -116,19 +116,19 @@ class Pair:
         """What the checks of a group of mutants came to: one world has them all, each for its own checks."""
         if word not in self.done:
             group = [mutant for mutant in MUTANTS.values() if mutant.together == word]
-            gate, told = ([mutant.plan.get(part, {}) for mutant in group] for part in ("gate", "told"))
+            gate, run_plan = ([mutant.plan.get(part, {}) for mutant in group] for part in ("gate", "told"))
             words = tuple(mutant.base for mutant in group if mutant.base != "good")
             folder = self.folder / word
             with ExitStack() as stack:
-                if any("alerts" in patch for patch in told):
-                    told = stack.enter_context(self.told(word, heard=word != "unheard")) + told
-                    told = [patch for patch in told if not (self.untold and "alerts" in patch)]
+                if any("alerts" in patch for patch in run_plan):
+                    run_plan = stack.enter_context(self.alerting_plan(word, heard=word != "unheard")) + run_plan
+                    run_plan = [patch for patch in run_plan if not (self.untold and "alerts" in patch)]
                 world = stack.enter_context(
                     ExampleEnvironment(
                         self.clusters,
                         folder,
                         gate=gate,
-                        plan_patches=[LIGHT, *told],
+                        plan_patches=[LIGHT, *run_plan],
                         service=BROKEN,
                         service_args=words,
                     )
@@ -178,12 +178,12 @@ def test_every_check_passes_on_the_example(pair: Pair) -> None:
     """All of them in one run, one disaster after the other. Each recovery is recorded by its parts as well, and they
     come to the time that users felt."""
     with (
-        pair.told("good") as alerts,
+        pair.alerting_plan("good") as alerts,
         ExampleEnvironment(pair.clusters, pair.folder / "good", plan_patches=[LIGHT, *alerts]) as world,
     ):
         results = pair.judged(world.plan, "good", list(CHECKS.checks))
     wrong = {check: (r["verdict"], r["reason"]) for check, r in results.items() if r["verdict"] != "passed"}
-    untold = {check for check in wrong if pair.untold and check in TOLD}
+    untold = {check for check in wrong if pair.untold and check in ALERT_CHECKS}
     assert set(wrong) == untold, wrong
     recovered = {one.check: one for one in reliability.recoveries([pair.folder / "good.jsonl"])}
     assert set(recovered) == LOSSES
@@ -192,7 +192,7 @@ def test_every_check_passes_on_the_example(pair: Pair) -> None:
         parts = one.rta.detect + one.rta.decide + one.rta.recover
         assert max(parts.lo, one.took.lo) <= min(parts.hi, one.took.hi), (check, one)
     if pair.untold:
-        pytest.skip(f"all passed, but {', '.join(TOLD)} were not run, since {pair.untold}")
+        pytest.skip(f"all passed, but {', '.join(ALERT_CHECKS)} were not run, since {pair.untold}")
 
 
 def test_what_a_killed_run_broke_is_mended(pair: Pair, world: ExampleEnvironment) -> None:
@@ -312,7 +312,7 @@ def _by_hand(pair: Pair, keys: Patched) -> None:
 def test_the_mutant_fails_its_checks(name: str, pair: Pair) -> None:
     """Each named check fails on the mutant, and the findings say why."""
     mutant = MUTANTS[name]
-    if pair.untold and {*mutant.checks} <= {*TOLD}:
+    if pair.untold and {*mutant.checks} <= {*ALERT_CHECKS}:
         pytest.skip(f"not run, since {pair.untold}")
     results = pair.together(mutant.together)
     verdicts = {check: (results[check]["verdict"], results[check]["reason"]) for check in mutant.checks}

@@ -53,8 +53,8 @@ class Member:
             said = {"member": self.name, "term": term, "level": ["east", "west"], "word": word}
             with suppress(*http_request.FAILURES):
                 reply = http_request.ask("POST", f"{self.arbiter}/lease", json.dumps(said).encode(), timeout=5)
-                told = json.loads(reply.body)
-                term, word = told["term"], told["word"]
+                lease = json.loads(reply.body)
+                term, word = lease["term"], lease["word"]
 
     def answer(self, asked: Request) -> Response:
         self.asked[asked.method] += 1

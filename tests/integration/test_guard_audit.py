@@ -126,8 +126,8 @@ def test_above_the_ceiling_nothing_is_sent(home: Audited, ceiling: Impact) -> No
         with pytest.raises(ImpactRefused, match="was not sent"):
             attempt()
     # `apply` looks first whether the object is there; reading is allowed.
-    told = [line for line in home.lines() if name in json.dumps(line) and line["verb"] not in READS]
-    assert told == []
+    changes = [line for line in home.lines() if name in json.dumps(line) and line["verb"] not in READS]
+    assert changes == []
 
 
 def test_a_rehearsed_delete_leaves_the_object(home: Audited) -> None:

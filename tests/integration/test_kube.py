@@ -267,9 +267,9 @@ def test_a_stuck_namespace_says_what_remains(east: Cluster) -> None:
     held["metadata"]["finalizers"] = ["example.com/hold"]
     maps.create(held, name)
     east.delete_namespace(name, wait=False)
-    told = eventually(
+    message = eventually(
         lambda: east.remains(name), what="the namespace tells", timeout=60, accept=lambda t: "example.com" in t
     )
-    assert "configmaps" in told
+    assert "configmaps" in message
     maps.patch("held", {"metadata": {"finalizers": None}}, name)
     eventually(lambda: east.resource("v1", "Namespace").find(name) is None, what="it is gone", timeout=60)

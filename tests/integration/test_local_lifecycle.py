@@ -77,7 +77,7 @@ def test_a_port_that_is_taken_meanwhile_is_not_the_end(tmp_path: Path) -> None:
                 stack.enter_context(socket.create_server(("127.0.0.1", port)))
 
         taken: list[int] = []
-        made = make(provider, tmp_path, "east", ProcessId.own(), told=take, nodes=0)
+        made = make(provider, tmp_path, "east", ProcessId.own(), on_progress=take, nodes=0)
     try:
         assert taken
         assert any("took a reserved port" in text for text in made.said)

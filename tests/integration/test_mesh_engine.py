@@ -99,9 +99,9 @@ def test_both_sides_of_a_partition_are_judged(cluster: Cluster, tmp_path: Path) 
         return Experiment(theirs, wanted, ChaosMesh(theirs)).preflight()
 
     try:
-        with pytest.raises(Refused) as told:
+        with pytest.raises(Refused) as caught:
             preflight("partition")
-        assert [reason.partition(" (")[0] for reason in told.value.reasons] == [
+        assert [reason.partition(" (")[0] for reason in caught.value.reasons] == [
             "pods in the namespace kube-system would be affected",
             f"Pod kube-system/{name} was not created by k8sha",
         ]

@@ -23,8 +23,7 @@ from pytest_k8sha.faults.probes import canary
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.systems.chaos_mesh import controller_lease, install
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import FAILED_INJECTION_TIMEOUTS as HOPELESS
-from pytest_k8sha.systems.chaos_mesh.forced_recovery import STEP_TIMEOUTS as PATIENCE
-from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, started, take_back
+from pytest_k8sha.systems.chaos_mesh.forced_recovery import STEP_TIMEOUTS, ForcedRecovery, started, take_back
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import NotUndone, RecoverySteps
 from tests.conftest import KeptCluster
 from tests.integration import mesh_kinds
@@ -106,9 +105,9 @@ def test_one_that_hangs_is_climbed_to_the_top(cluster: Cluster, space: str) -> N
     rules = [{"name": "a", "source": mine}, {"name": "b", "source": other}]
     pods = cluster.resource(API_VERSION, "PodNetworkChaos")
     pods.create({"metadata": {"name": "web-0"}, "spec": {"iptables": rules, "ipsets": rules[1:]}}, space)
-    told: list[str] = []
-    rungs = ladder(cluster, made, tell=lambda rung: told.append(rung.name)).force_recovery()
-    assert [rung.name for rung in rungs] == told == ["delete", "touch", "finalizer", "sweep"]
+    messages: list[str] = []
+    rungs = ladder(cluster, made, tell=lambda rung: messages.append(rung.name)).force_recovery()
+    assert [rung.name for rung in rungs] == messages == ["delete", "touch", "finalizer", "sweep"]
     assert "unable to flush ip sets for pod web-0" in rungs[0].said
     assert all(rung.ended >= rung.began for rung in rungs)
     assert found(cluster, made) is None
@@ -132,7 +131,7 @@ def test_one_that_cannot_be_injected_is_not_waited_for_long(cluster: Cluster, sp
     short, long = (ladder(cluster, one, wait=0.2).force_recovery() for one in (hopeless, silent))
     took = [rungs[0].ended - rungs[0].began for rungs in (short, long)]
     assert took[0] >= HOPELESS["delete"] * 0.2
-    assert took[1] >= PATIENCE["delete"] * 0.2
+    assert took[1] >= STEP_TIMEOUTS["delete"] * 0.2
 
 
 def test_what_a_schedule_has_started_is_climbed_for(cluster: Cluster, space: str) -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
-from tests.integration.commands import PATIENCE, ROOT, Home, everything, kill, of_runs
+from tests.integration.commands import COMMAND_TIMEOUT, ROOT, Home, everything, kill, of_runs
 
 SUITE = Path(__file__).parent / "data" / "short_suite.py"
 MOMENTS = int(os.environ.get("K8SHA_RECOVER_MOMENTS", "8"))
@@ -46,7 +46,7 @@ class Rig(Home):
         self.before = everything(self.cluster)
         self.ports = set((self.state / "ports").glob("*.lock"))
         self.seconds = 0.0
-        self.told = 0
+        self.reported = 0
 
     def argv(self) -> list[str | Path]:
         return ["run", SUITE, "--fleet", "fleet.yaml", "--out", "out"]
@@ -118,7 +118,7 @@ def test_nothing_is_left_after_sigkill_at_any_moment(count: int, rigs: list[Rig]
 
     with ThreadPoolExecutor(SIDES) as sides:
         record_property("moments", list(sides.map(one, rigs, turns)))
-    assert all(rig.told for rig in rigs), "no dry run told of anything that was left"
+    assert all(rig.reported for rig in rigs), "no dry run told of anything that was left"
 
 
 def killed(rig: Rig, moment: float, *, group: bool) -> str:
@@ -130,7 +130,7 @@ def killed(rig: Rig, moment: float, *, group: bool) -> str:
         rig.seconds = timer.spent
     how = kill(program, group=group) if program.code is None else "it had ended"
     context = f"{moment:.2f} s, killed: {how}; {rig.log}"
-    rig.told += _dry_run(rig, context)
+    rig.reported += _dry_run(rig, context)
     first = rig.run("recover", "--json")
     assert first.code == 0, f"{context}\n{first.stdout}{first.stderr}"
     rig.assert_nothing_is_left(f"{context}\n{first.stdout}")
@@ -141,10 +141,10 @@ def killed(rig: Rig, moment: float, *, group: bool) -> str:
 def _dry_run(rig: Rig, context: str) -> int:
     """`recover --dry-run` tells what a killed run left, and changes nothing; returns how many things it told."""
     left = sorted((rig.state / "runs").glob("r*"))
-    told = rig.json("recover", "--dry-run")
-    assert told["dry_run"], context
+    reported = rig.json("recover", "--dry-run")
+    assert reported["dry_run"], context
     assert sorted((rig.state / "runs").glob("r*")) == left, context
-    return sum(len(run["removed"]) for run in told["runs"])
+    return sum(len(run["removed"]) for run in reported["runs"])
 
 
 def test_a_running_run_is_not_touched(rig: Rig) -> None:
@@ -153,14 +153,14 @@ def test_a_running_run_is_not_touched(rig: Rig) -> None:
     eventually(
         lambda: list((rig.state / "runs").glob("r*/fleet.json")),
         what="the run has its fleet",
-        timeout=PATIENCE,  # one of its clusters is made for it
+        timeout=COMMAND_TIMEOUT,  # one of its clusters is made for it
         interval=0.05,
     )
     said = rig.json("recover")
     assert [run["running"] for run in said["runs"]] == [True]
     assert rig.json("doctor")["good"]
     os.killpg(program.pid, signal.SIGINT)
-    assert program.wait(PATIENCE) == 130, rig.log.read_text()[-3000:]
+    assert program.wait(COMMAND_TIMEOUT) == 130, rig.log.read_text()[-3000:]
     assert (rig.work / "out" / "index.html").exists()
     rig.assert_nothing_is_left("after Ctrl-C")
 

@@ -177,10 +177,10 @@ def test_a_member_that_goes_away_leaves_the_comparison_open(used: Cluster, monke
         return connect(url, timeout)
 
     monkeypatch.setattr(member.etcd, "_connection", connected)
-    with pytest.raises(MemberGone) as told:
+    with pytest.raises(MemberGone) as caught:
         member.content()
     assert len(pages) == 2
-    assert isinstance(told.value, Inconclusive)
+    assert isinstance(caught.value, Inconclusive)
 
 
 def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path) -> None:
@@ -210,9 +210,9 @@ def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path)
     judge = Judge()
     etcd.converging(judge, meant)
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    for told, verdict in ((False, Verdict.FAILED), (True, Verdict.PASSED)):
+    for foreign, verdict in ((False, Verdict.FAILED), (True, Verdict.PASSED)):
         judge = Judge()
-        etcd.current(judge, used, taken, EtcdPlan(snapshot=path, foreign=told))
+        etcd.current(judge, used, taken, EtcdPlan(snapshot=path, foreign=foreign))
         assert judge.conclude()[0] is verdict
     assert used.resource("v1", "Namespace").find(namespace) is None
     used.delete_namespace(kept, wait=False)

@@ -43,7 +43,7 @@ webhooks:
   admissionReviewVersions: [v1]
 """
 """Nobody answers for it where everything is yet to come back: deeds have to be there before it."""
-PATIENCE = 300.0
+COMMAND_TIMEOUT = 300.0
 """Seconds for what takes one on a machine that does nothing else."""
 
 
@@ -74,7 +74,7 @@ def example() -> list[dict[str, Any]]:
 def command(kept: KeptCluster, *words: str | Path) -> processes.Completed:
     env = {**os.environ, **kept.env}
     argv = [sys.executable, "-m", "pytest_k8sha.cli", *words]
-    return processes.run(argv, timeout=PATIENCE, env=env, cwd=ROOT, check=False)
+    return processes.run(argv, timeout=COMMAND_TIMEOUT, env=env, cwd=ROOT, check=False)
 
 
 def test_a_backup_is_made_and_used(vault: tuple[KeptCluster, Cluster], tmp_path: Path) -> None:
@@ -99,12 +99,12 @@ def test_a_backup_is_made_and_used(vault: tuple[KeptCluster, Cluster], tmp_path:
     cluster.resource(hook["apiVersion"], hook["kind"]).delete(hook["metadata"]["name"])
     namespaces = cluster.resource("v1", "Namespace")
     namespaces.delete("vault")
-    eventually(lambda: namespaces.find("vault") is None, what="the namespace is gone", timeout=PATIENCE)
+    eventually(lambda: namespaces.find("vault") is None, what="the namespace is gone", timeout=COMMAND_TIMEOUT)
     back = command(kept, "restore", "manifests", place, "--into", "vault", "--overwrite", "--json")
     assert back.code == 0, back.stdout + back.stderr
-    told = json.loads(back.stdout)
-    assert told["failures"] == {}
-    assert told["counts"]["restored-equal"] == len(example()) == sum(about["counts"].values())
+    message = json.loads(back.stdout)
+    assert message["failures"] == {}
+    assert message["counts"]["restored-equal"] == len(example()) == sum(about["counts"].values())
     assert cluster.resource("vault.example.com/v1", "Deed").get("main-street-1", "vault")["spec"]["shares"] == 3
 
     (place / "ConfigMap" / "vault.json").unlink()
@@ -170,8 +170,8 @@ def test_a_refused_secret_stays_out_of_the_record(
     (finding,) = judge.findings
     assert finding.verdict is Verdict.FAILED
     assert "83017462" in finding.seen, "this server quotes nothing: the test proves nothing"
-    told = Redactor().text(finding.seen)
-    assert ("83017462" in told, ".stringData" in told) == (False, True), told
+    message = Redactor().text(finding.seen)
+    assert ("83017462" in message, ".stringData" in message) == (False, True), message
     (tmp_path / "pin.yaml").write_text(yaml.safe_dump(given))
     done = command(kept, "restore", "manifests", tmp_path, "--into", "vault", "--json")
     assert (done.code, "stringData" in done.stdout, "83017462" in done.stdout + done.stderr) == (2, True, False), done
@@ -191,9 +191,9 @@ def test_a_group_that_does_not_answer_is_no_empty_one(vault: tuple[KeptCluster, 
         cluster.client.discovery.forget()
         return set(backup.inventory(cluster)[1])
 
-    eventually(lambda: unlisted() == {"*.deeds.example.com"}, what="the hole is seen", timeout=PATIENCE)
+    eventually(lambda: unlisted() == {"*.deeds.example.com"}, what="the hole is seen", timeout=COMMAND_TIMEOUT)
     made = command(kept, "backup", "manifests", "vault", "--out", tmp_path / "backup")
     assert (made.code, "*.deeds.example.com" in made.stderr) == (2, True), made.stderr
     for group in ("deeds.example.com", "custom.metrics.k8s.io"):
         services.delete(f"v1.{group}")
-    eventually(lambda: not unlisted(), what="the hole is closed", timeout=PATIENCE)
+    eventually(lambda: not unlisted(), what="the hole is closed", timeout=COMMAND_TIMEOUT)

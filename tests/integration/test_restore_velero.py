@@ -310,7 +310,7 @@ def test_a_trial_takes_no_users_and_runs_no_jobs(
             cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"], "vault")
     assert answer.verdict is Verdict.PASSED, answer.reason
     assert there == {"Secret combination"}
-    assert "CronJob vault/mirror" in answer.told(Verdict.NOT_EVALUATED)
+    assert "CronJob vault/mirror" in answer.describe(Verdict.NOT_EVALUATED)
 
 
 def test_a_store_without_the_backup_leaves_it_open(velero: Velero, tmp_path: Path) -> None:
@@ -336,7 +336,7 @@ def test_what_was_changed_in_the_store_is_seen(velero: Velero, tmp_path: Path) -
     writer.close()
     answer = velero.ask(tmp_path, "RST-VEL-001", backup="changed")
     assert answer.verdict is Verdict.FAILED, answer.reason
-    assert detection.failures(answer)[0] == ("ConfigMap vault/ledger", "differs-from-backup"), answer.told()
-    assert "data.currency" in answer.told()
+    assert detection.failures(answer)[0] == ("ConfigMap vault/ledger", "differs-from-backup"), answer.describe()
+    assert "data.currency" in answer.describe()
     answer = velero.ask(tmp_path, "RST-VEL-001", backup="cut")
     assert set(detection.failures(answer)) == {("backup cut", "unreadable-backup")}, answer.reason

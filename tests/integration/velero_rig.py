@@ -62,7 +62,7 @@ class Answer:
     reason: str
     findings: list[Finding]
 
-    def told(self, verdict: Verdict = Verdict.FAILED) -> str:
+    def describe(self, verdict: Verdict = Verdict.FAILED) -> str:
         """What it says of the subjects that have this verdict."""
         return "\n".join(f"{f.subject}: {f.seen} | {f.remedy}" for f in self.findings if f.verdict is verdict)
 

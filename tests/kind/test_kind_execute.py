@@ -36,7 +36,7 @@ def test_outputs_are_kept_apart(shell: Shell) -> None:
     assert shell.run("sh", "-c", "echo out; echo err >&2") == Executed(0, "out\n", "err\n")
 
 
-def test_the_exit_code_is_told(shell: Shell) -> None:
+def test_the_exit_code_is_reported(shell: Shell) -> None:
     """An exit code is an answer and no error; no output is an answer, too."""
     assert shell.run("sh", "-c", "exit 3") == Executed(3, "", "")
 
@@ -47,7 +47,7 @@ def test_input_reaches_the_command(shell: Shell) -> None:
     assert shell.run("head", "-c", str(len(text)), stdin=text).stdout.encode() == text
 
 
-def test_the_end_of_the_input_is_told(shell: Shell) -> None:
+def test_the_end_of_the_input_is_reported(shell: Shell) -> None:
     """`cat` ends by itself, since it sees that the input has ended."""
     assert shell.run("cat", stdin=b"all of it") == Executed(0, "all of it", "")
 

@@ -97,9 +97,9 @@ def test_the_network_of_a_single_node_is_judged(elsewhere: Elsewhere) -> None:
         judge = Judge()
         check(judge, found)
         assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-        (told,) = [f for f in judge.findings if f.subject == "ways to another node"]
-        assert told.verdict is Verdict.NOT_EVALUATED
-        assert west.state.details["nodes"][0] in told.seen
+        (skipped,) = [f for f in judge.findings if f.subject == "ways to another node"]
+        assert skipped.verdict is Verdict.NOT_EVALUATED
+        assert west.state.details["nodes"][0] in skipped.seen
     assert {cell.placement for cell in found.table} <= {"same node", "outside"}
 
 

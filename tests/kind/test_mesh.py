@@ -62,7 +62,7 @@ def test_a_pod_that_fails_is_not_ready(stage: Stage) -> None:
     [("to", {"OUTPUT"}), ("from", {"INPUT"}), ("both", {"INPUT", "OUTPUT"})],
     ids=["to", "from", "both"],
 )
-def test_a_partition_is_felt_in_its_direction(stage: Stage, direction: str, rules: set[str]) -> None:
+def test_a_partition_is_measured_in_its_direction(stage: Stage, direction: str, rules: set[str]) -> None:
     """A pod that is cut off answers nobody; the rules in its node are those of the direction, and go with the fault."""
     spec = {"action": "partition", "direction": direction}
     live = stage.experiment(chaos("NetworkChaos", stage.space, "web", spec))
@@ -80,8 +80,8 @@ def test_a_partition_between_two_workloads(stage: Stage, own: bool) -> None:
     command, and without one by connections between the two."""
     address = stage.pods("web")[0]["status"]["podIP"]
     spec = {"action": "partition", "direction": "both", **far(stage.space, "web")}
-    felt = {"measure": stage.measure("one", "agnhost", "connect", f"{address}:8080", "--timeout=1s")} if own else {}
-    manifest = chaos("NetworkChaos", stage.space, "one", spec, **felt, blastRadius="100%")
+    options = {"measure": stage.measure("one", "agnhost", "connect", f"{address}:8080", "--timeout=1s")} if own else {}
+    manifest = chaos("NetworkChaos", stage.space, "one", spec, **options, blastRadius="100%")
     report = stage.experiment(manifest).run()
     assert "exit code 1" in report.effect
     assert [target.name for target in report.targets] == [stage.pods("one")[0]["metadata"]["name"]]
@@ -252,9 +252,9 @@ def _misses(stage: Stage) -> None:
 def _nil(stage: Stage) -> None:
     """A partition that stands, between two who do not talk to each other: what is asked goes on."""
     address = stage.pods("web")[0]["status"]["podIP"]
-    felt = stage.measure("web", "agnhost", "connect", f"{address}:8080", "--timeout=1s")
+    command = stage.measure("web", "agnhost", "connect", f"{address}:8080", "--timeout=1s")
     spec = {"action": "partition", "direction": "to", **far(stage.space, "web")}
-    manifest = chaos("NetworkChaos", stage.space, "one", spec, measure=felt, proveWithin="10s", blastRadius="100%")
+    manifest = chaos("NetworkChaos", stage.space, "one", spec, measure=command, proveWithin="10s", blastRadius="100%")
     stage.experiment(manifest).run()
 
 

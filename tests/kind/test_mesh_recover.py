@@ -118,14 +118,14 @@ def recovered(settings: Settings, stage: Stage, said: str, *, within: float = PR
     what."""
     timer, words = clock.Deadline(0), list[str]()
     results = recover.recover(settings, Registry(), words.append, ways=WAYS)
-    took, told = timer.spent, "; ".join(words)
-    assert [result.remains for result in results if result.remains] == [], f"{said}\n{told}"
+    took, message = timer.spent, "; ".join(words)
+    assert [result.remains for result in results if result.remains] == [], f"{said}\n{message}"
     assert recover.recover(settings, Registry(), lambda _: None, ways=WAYS) == []
     assert stage.cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
     stage.nothing_is_left()
     stage.pods_are_their_own()
-    assert took <= within, f"{said}\n{told}"
-    return took, told
+    assert took <= within, f"{said}\n{message}"
+    return took, message
 
 
 @pytest.mark.parametrize(
@@ -154,9 +154,9 @@ def test_a_killed_driver_leaves_nothing(
     assert mesh_rig.objects(stage.cluster, stage.space)
     if controller:
         stage.kill_controller()
-    took, told = recovered(settings, stage, said, within=PROMISED + AWAY * controller)
+    took, message = recovered(settings, stage, said, within=PROMISED + AWAY * controller)
     record_property("seconds to recover", took)
-    sys.stderr.write(f"recovered in {took:.1f} s: {told}\n")
+    sys.stderr.write(f"recovered in {took:.1f} s: {message}\n")
 
 
 def test_recover_ends_the_partition_of_a_killed_run(stage: Stage, settings: Settings, tmp_path: Path) -> None:
@@ -205,12 +205,12 @@ def test_a_driver_killed_at_any_moment(stage: Stage, settings: Settings, tmp_pat
         said = driver.kill()
         if number + 1 < MOMENTS:
             following = prepared(number + 1)
-        seconds, told = recovered(settings, stage, said)
+        seconds, message = recovered(settings, stage, said)
         stage.renew()
         took.append(seconds)
         last = [line for line in said.splitlines() if line.endswith(("began", "ended"))][-1:]
         sys.stderr.write(
-            f"moment {number}: killed after {last}, recovered in {seconds:.1f} s: {told} "
+            f"moment {number}: killed after {last}, recovered in {seconds:.1f} s: {message} "
             f"({waited:.1f} s for fresh pods, {timer.spent:.1f} s in all)\n"
         )
     sys.stderr.write(f"{len(took)} moments: recovered in {min(took):.1f} to {max(took):.1f} s\n")

@@ -120,7 +120,7 @@ def test_hooks_run_and_files_come_back(velero: Velero, tmp_path: Path, matrix: M
         answers[check] = velero.ask(tmp_path, check, namespaces=[name], backup=name)
         matrix.put(check, "velero-pods/good", str(answers[check].verdict))
     assert {check: one.reason for check, one in answers.items() if one.verdict is not Verdict.PASSED} == {}
-    said = answers["RST-VEL-003"].told(Verdict.PASSED)
+    said = answers["RST-VEL-003"].describe(Verdict.PASSED)
     assert [words for words in ("/wine: files: 1 of 1", "0 of 1 failed") if words not in said] == [], said
 
 

@@ -17,7 +17,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from tests.beside import served
 from tests.conftest import kept
-from tests.integration.commands import COMMAND, PATIENCE, ROOT, Home
+from tests.integration.commands import COMMAND, COMMAND_TIMEOUT, ROOT, Home
 
 FIXTURES = ROOT / "fixtures" / "outages"
 PAGE = (ROOT / "docs" / "performance.md").read_text().partition("## Public outages\n\n")[2]
@@ -80,7 +80,7 @@ class Source:
 
     def apply(self, name):
         self.cluster.apply(list(yaml.safe_load_all(self.joined(name))))
-        eventually(self._is_settled, timeout=PATIENCE)
+        eventually(self._is_settled, timeout=COMMAND_TIMEOUT)
 
     def _is_settled(self):
         for kind, counts in (
@@ -100,7 +100,7 @@ class Source:
             [*COMMAND, verb, "--cluster", "prod=context:lab", *arguments],
             env={**self.home.env, "KUBECONFIG": self.cluster.state.kubeconfig},
             cwd=self.folder / outage,
-            timeout=PATIENCE,
+            timeout=COMMAND_TIMEOUT,
             check=False,
         )
         assert done.code in {0, 1}, done.stderr

@@ -27,7 +27,7 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
-from tests.integration.commands import PATIENCE, Home
+from tests.integration.commands import COMMAND_TIMEOUT, Home
 
 wait = partial(eventually, timeout=180)
 CANARIES = (b"CANARY", base64.b64encode(b"CANARY"))
@@ -243,7 +243,9 @@ def test_a_pytest_test_gets_the_twin_of_a_file_as_its_cluster(file, tmp_path):
     home = Home(tmp_path)
     (home.work / "test_user.py").write_text(USER_TEST)
     command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin,snapshot={file},node-grace=10"]
-    done = processes.run([*command, "--k8sha-record=out"], timeout=PATIENCE, env=home.env, cwd=home.work, check=False)
+    done = processes.run(
+        [*command, "--k8sha-record=out"], timeout=COMMAND_TIMEOUT, env=home.env, cwd=home.work, check=False
+    )
     assert done.code == 0, done.stdout + done.stderr
     assert not leaks(home.base)
     assert not home.processes()
@@ -256,7 +258,7 @@ def test_a_killed_pytest_leaves_no_process_and_recover_removes_its_twin(home, tm
     command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin:prod,kubeconfig={home.work / 'config'}"]
     program = processes.start(command, log=user.log, env=user.env, cwd=user.work, detached=True)
     try:
-        eventually(lambda: (user.work / "started").exists() or program.code is not None, timeout=PATIENCE)
+        eventually(lambda: (user.work / "started").exists() or program.code is not None, timeout=COMMAND_TIMEOUT)
         running = " ".join(user.processes())
         assert all(name in running for name in ("etcd", APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK)), (
             user.log.read_text()

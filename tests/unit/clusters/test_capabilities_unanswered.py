@@ -47,8 +47,8 @@ class Server:
 
 
 @pytest.fixture(autouse=True)
-def _little_patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(capabilities, "PATIENCE", 0.3)
+def _short_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(capabilities, "RETRY_TIMEOUT", 0.3)
 
 
 def probed(server: Any) -> Capabilities:

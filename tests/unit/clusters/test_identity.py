@@ -15,7 +15,7 @@ def clusters(**uids: str) -> Any:
     return {name: SimpleNamespace(capabilities=SimpleNamespace(uid=uid)) for name, uid in uids.items()}
 
 
-def test_each_twin_is_told_with_the_first_name() -> None:
+def test_each_twin_is_reported_with_the_first_name() -> None:
     """Three names of one cluster are two twins; names whose cluster is not known are no twins."""
     uids = {"a": "1", "b": "2", "c": "1", "d": "", "e": "", "f": "1"}
     assert duplicates(uids) == {"c": "a", "f": "a"}

@@ -71,8 +71,8 @@ def test_a_probe_has_priority_over_other_sessions() -> None:
     """A nice value alone counts within a session, and each probe has one of its own. What it starts is ordinary:
     threads with much to do would keep the machine from all other processes."""
     done = processes.run(["setsid", "--wait", sys.executable, "-c", FIRST], timeout=60)
-    told = json.loads(done.stdout)
-    assert told["later"] == os.SCHED_OTHER
-    if told["nice"] != -10:
+    message = json.loads(done.stdout)
+    assert message["later"] == os.SCHED_OTHER
+    if message["nice"] != -10:
         pytest.skip("this user may not go first")
-    assert "nice -10" in told["group"]
+    assert "nice -10" in message["group"]

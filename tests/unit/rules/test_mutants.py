@@ -64,15 +64,15 @@ def test_mutants_add_up_to_one_set_up() -> None:
         mutants.union([plain, mutant("other", "RST-ETC-004", plan={"etcd": {"bump": 7}})])
 
 
-def test_every_mistake_is_told_with_its_line(tmp_path: Path) -> None:
+def test_every_mistake_is_reported_with_its_line(tmp_path: Path) -> None:
     """An unknown key, a wrong id and a missing title, at once."""
     path = _write(tmp_path, "checks: [ACC-1]\nsay: [x]\n")
     with pytest.raises(FileProblems) as caught:
         mutants.load([path])
-    told = str(caught.value)
-    assert "3 errors" in told
-    assert "title" in told
-    assert ":2: say" in told
+    message = str(caught.value)
+    assert "3 errors" in message
+    assert "title" in message
+    assert ":2: say" in message
 
 
 def test_merge_follows_rfc_7386() -> None:

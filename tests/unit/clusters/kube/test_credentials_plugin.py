@@ -322,7 +322,7 @@ def test_as_is_sent(servers: list[Recorder], tmp_path: Path) -> None:
     assert servers[0].headers("Impersonate")[1:] == [[("Impersonate-User", "joe"), ("Impersonate-Group", "qa")]]
 
 
-def test_the_plugin_is_told_the_cluster_where_it_asks(servers: list[Recorder], tmp_path: Path) -> None:
+def test_the_plugin_receives_the_cluster_where_it_asks(servers: list[Recorder], tmp_path: Path) -> None:
     """``provideClusterInfo``: server, certificate authority and the plugin's own extension."""
     extension = {"name": "client.authentication.k8s.io/exec", "extension": {"audience": "shop"}}
     tell = f'printf %s "$KUBERNETES_EXEC_INFO" > {tmp_path}/info'

@@ -43,7 +43,7 @@ def test_a_key_that_is_given_twice_is_a_mistake(tmp_path: Path) -> None:
     assert load([path])[0]["metadata"] == {"a": 1, "name": "a", "y": {"a": 2}}
 
 
-def test_all_mistakes_of_all_files_are_told(tmp_path: Path) -> None:
+def test_all_mistakes_of_all_files_are_reported(tmp_path: Path) -> None:
     """Files that cannot be read, are no YAML, hold no object, lack a field: one problem each, nothing is hidden."""
     (tmp_path / "yaml.yaml").write_text("a: [")
     (tmp_path / "text.yaml").write_text("just text")

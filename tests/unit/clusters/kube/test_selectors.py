@@ -48,7 +48,7 @@ def test_in_and_not_in_are_opposites(given_: dict[str, str], key: str) -> None:
     assert [selects({"matchExpressions": [rule]}, given_) for rule in rules].count(True) == 1
 
 
-def test_selectors_are_told_as_kubectl_takes_them() -> None:
+def test_selectors_are_formatted_as_kubectl_takes_them() -> None:
     """Messages show a selector that can be pasted."""
     assert text(None) == "no selector"
     assert text({}) == "everything"

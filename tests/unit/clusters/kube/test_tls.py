@@ -125,7 +125,7 @@ def test_certificates_are_loaded_once_for_all_threads(tmp_path: Path) -> None:
     assert [dict(sum(one["subject"], ())) for one in context.get_ca_certs()] == [{"commonName": "test-ca"}]
 
 
-def test_certificates_that_cannot_be_loaded_are_told_with_the_request(tmp_path: Path) -> None:
+def test_certificates_that_cannot_be_loaded_are_reported_with_the_request(tmp_path: Path) -> None:
     """They stay as they were given, for urllib3 to fail on."""
     options: dict[str, Any] = {"cert_reqs": ssl.CERT_REQUIRED, "ca_certs": str(tmp_path / "none.crt")}
     before = dict(options)

@@ -45,7 +45,7 @@ def only(found: Any) -> failures.Failure:
 
 
 @pytest.mark.parametrize(
-    ("state", "patience"),
+    ("state", "timeout"),
     [
         (waiting("ErrImagePull", REFUSED), 0.0),
         (waiting("ImagePullBackOff", f'Back-off pulling image "shop:dev": ErrImagePull: {REFUSED}'), 0.0),
@@ -54,9 +54,9 @@ def only(found: Any) -> failures.Failure:
         (waiting("CreateContainerConfigError", 'secret "shop" not found'), NEVER),
     ],
 )
-def test_images_and_configuration(state: dict[str, Any], patience: float) -> None:
+def test_images_and_configuration(state: dict[str, Any], timeout: float) -> None:
     """A registry's refusal is certain at once, silence of a registry soon, and a Secret may come at any time."""
-    assert only(failures.of_pods([pod(state)], [], [])).patience == patience
+    assert only(failures.of_pods([pod(state)], [], [])).timeout == timeout
 
 
 def test_the_cause_of_an_older_kubelet() -> None:
@@ -69,7 +69,7 @@ def test_the_cause_of_an_older_kubelet() -> None:
     }
     state = waiting("ImagePullBackOff", 'Back-off pulling image "shop:dev"')
     failure = only(failures.of_pods([pod(state)], [], [event]))
-    assert failure.patience == 0.0
+    assert failure.timeout == 0.0
     assert "pull access denied" in str(failure)
 
 
@@ -82,7 +82,7 @@ def test_latest_is_always_pulled(image: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("restarts", "neighbours", "patience"),
+    ("restarts", "neighbours", "timeout"),
     [
         (0, [], NEVER),
         (1, [], 0.0),
@@ -91,12 +91,12 @@ def test_latest_is_always_pulled(image: str) -> None:
         (1, [pod(waiting("ContainerCreating"))], NEVER),
     ],
 )
-def test_a_crash_loop(restarts: int, neighbours: list[dict[str, Any]], patience: float) -> None:
+def test_a_crash_loop(restarts: int, neighbours: list[dict[str, Any]], timeout: float) -> None:
     """It is certain after two crashes, the last of which began when everything else in the namespace was ready."""
     last = {"terminated": {"exitCode": 1, "reason": "Error", "startedAt": T1}}
     crashed = pod(waiting("CrashLoopBackOff", "back-off 20s"), restartCount=restarts, lastState=last)
     failure = only(failures.of_pods([crashed], neighbours, []))
-    assert failure.patience == patience
+    assert failure.timeout == timeout
     assert "exit code 1" in str(failure)
     assert (failure.pod, failure.container) == ("shop-1", "shop")
 
@@ -118,7 +118,7 @@ def test_a_crash_loop_that_the_kubelet_reports_as_terminated(
     """Kubelets of 1.36 leave it so for minutes. A kill, a restart of the node or a crash of long ago makes no loop."""
     crash = {"exitCode": 3, "reason": "Error", "startedAt": T1, "finishedAt": T1}
     crashed = pod({"terminated": crash | end}, restartCount=2, lastState={"terminated": crash | earlier})
-    results = [(failure.reason, failure.patience) for failure in failures.of_pods([crashed], [crashed], [])]
+    results = [(failure.reason, failure.timeout) for failure in failures.of_pods([crashed], [crashed], [])]
     assert results == ([("CrashLoopBackOff", 0.0)] if loops else [])
 
 
@@ -127,7 +127,7 @@ def test_a_program_that_is_not_in_the_image() -> None:
     message = 'exec: "shopd": executable file not found in $PATH'
     last = {"terminated": {"exitCode": 128, "reason": "StartError", "message": message}}
     crashed = pod(waiting("RunContainerError", message), restartCount=0, lastState=last)
-    assert only(failures.of_pods([crashed], [], [])).patience == 0.0
+    assert only(failures.of_pods([crashed], [], [])).timeout == 0.0
 
 
 def unscheduled(message: str) -> dict[str, Any]:
@@ -138,18 +138,18 @@ def unscheduled(message: str) -> dict[str, Any]:
 def test_a_pod_that_no_node_takes() -> None:
     """It is certain soon, unless a node, a volume, or room on the nodes is on its way."""
     full = unscheduled("0/2 nodes are available: 2 Insufficient cpu.")
-    assert only(failures.of_pods([full], [], [])).patience == SOON
+    assert only(failures.of_pods([full], [], [])).timeout == SOON
     scaled = {"reason": "TriggeredScaleUp", "message": "pod triggered scale-up", "involvedObject": {"uid": "1"}}
-    assert only(failures.of_pods([full], [], [scaled])).patience == NEVER
+    assert only(failures.of_pods([full], [], [scaled])).timeout == NEVER
     leaving = ready(T0)
     leaving["metadata"]["deletionTimestamp"] = T1
-    assert only(failures.of_pods([full], [leaving], [])).patience == NEVER
+    assert only(failures.of_pods([full], [leaving], [])).timeout == NEVER
     unbound = unscheduled("0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims.")
-    assert only(failures.of_pods([unbound], [], [])).patience == NEVER
+    assert only(failures.of_pods([unbound], [], [])).timeout == NEVER
 
 
 @pytest.mark.parametrize(
-    ("message", "patience"),
+    ("message", "timeout"),
     [
         ('pods "shop-1" is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1', SOON),
         ('admission webhook "policy.example.com" denied the request: no label', 0.0),
@@ -157,14 +157,14 @@ def test_a_pod_that_no_node_takes() -> None:
         ('Internal error occurred: failed calling webhook "x": connect: connection refused', NEVER),
     ],
 )
-def test_pods_that_are_not_created(message: str, patience: float) -> None:
+def test_pods_that_are_not_created(message: str, timeout: float) -> None:
     """A refusal is certain at once, a quota soon, and a webhook's server may still be starting. A Deployment has the
     reason in a condition, a StatefulSet in an event."""
     condition = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": message}
     owner: dict[str, Any] = {"kind": "Deployment", "metadata": {"name": "shop", "uid": "2"}}
     failure = failures.of_creation({**owner, "status": {"conditions": [condition]}}, [], [], [])
     assert failure
-    assert (failure.patience, failure.message) == (patience, message)
+    assert (failure.timeout, failure.message) == (timeout, message)
     event = {"reason": "FailedCreate", "message": message, "involvedObject": {"uid": "2"}, "lastTimestamp": T1}
     assert failures.of_creation(owner, [], [], [event]) == failure
     made_since = {"metadata": {"creationTimestamp": "2026-01-01T10:05:00Z"}}
@@ -172,10 +172,10 @@ def test_pods_that_are_not_created(message: str, patience: float) -> None:
 
 
 @pytest.mark.parametrize(
-    ("revision", "unavailable", "patience"),
+    ("revision", "unavailable", "timeout"),
     [("2", 1, NEVER), ("2", "50%", NEVER), ("2", "25%", SOON), ("2", 0, SOON), ("1", 1, SOON)],
 )
-def test_a_full_quota_only_delays_an_update_that_deletes_old_pods(revision: str, unavailable, patience: float) -> None:
+def test_a_full_quota_only_delays_an_update_that_deletes_old_pods(revision: str, unavailable, timeout: float) -> None:
     """Of three replicas, 25 % round down to 0, so that update needs a surge pod."""
     owner = {
         "kind": "Deployment",
@@ -183,4 +183,4 @@ def test_a_full_quota_only_delays_an_update_that_deletes_old_pods(revision: str,
         "spec": {"replicas": 3, "strategy": {"rollingUpdate": {"maxUnavailable": unavailable}}},
         "status": {"conditions": [{"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: q"}]},
     }
-    assert failures.of_creation(owner, [], [], []).patience == patience
+    assert failures.of_creation(owner, [], [], []).timeout == timeout

@@ -55,9 +55,9 @@ def test_differences_are_named(volume: Path) -> None:
     (volume / "link").unlink()
     (volume / "new").touch()
     after = read(volume)
-    told = file_digests.differences(before, after)
-    assert [line.split(" ")[0] for line in told] == ["./-n", "./a", "./link", "./new"]
-    assert "mode 0600" in told[1]
+    message = file_digests.differences(before, after)
+    assert [line.split(" ")[0] for line in message] == ["./-n", "./a", "./link", "./new"]
+    assert "mode 0600" in message[1]
     assert file_digests.digest(before) != file_digests.digest(after)
     assert file_digests.differences(after, after) == []
 

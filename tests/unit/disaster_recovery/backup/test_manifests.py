@@ -187,7 +187,7 @@ def about(files: dict[str, str], **counts: int) -> dict[str, Any]:
     return {**base, "counts": counts, "files": files}
 
 
-def test_every_mistake_of_a_backup_is_told(tmp_path: Path) -> None:
+def test_every_mistake_of_a_backup_is_reported(tmp_path: Path) -> None:
     """YAML and JSON, keys and objects that are there twice, objects without a name, files that changed: all at once."""
     (tmp_path / "twice.yaml").write_text("apiVersion: v1\nkind: Secret\nmetadata: {name: s}\ntype: a\ntype: b\n")
     (tmp_path / "twice.json").write_text(
@@ -196,9 +196,9 @@ def test_every_mistake_of_a_backup_is_told(tmp_path: Path) -> None:
     (tmp_path / "broken.yaml").write_text("a: [\n")
     (tmp_path / "several.yaml").write_text(f"{json.dumps(CONFIG)}\n---\n{json.dumps(CONFIG)}\n---\nkind: Pod\n")
     (tmp_path / "metadata.json").write_text(json.dumps(about({"gone.json": "0", "twice.json": "1"}, Secret=3)))
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as output:
         backup.read(tmp_path)
-    text = str(told.value)
+    text = str(output.value)
     for words in (
         "twice.yaml:5: type: this key is given twice",
         "twice.json: type: this key is given twice",
@@ -213,7 +213,7 @@ def test_every_mistake_of_a_backup_is_told(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "output"),
     [
         ("{kind: List, items: 5}", "items: a list is expected, not int"),
         ("{apiVersion: v1, kind: Pod, metadata: x}", "metadata.name: is missing"),
@@ -226,12 +226,12 @@ def test_every_mistake_of_a_backup_is_told(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_is_no_object_of_the_api_is_told_with_its_file(text: str, told: str, tmp_path: Path) -> None:
+def test_what_is_no_object_of_the_api_is_reported_with_its_file(text: str, output: str, tmp_path: Path) -> None:
     """Beside a good object, which it would be sorted among: it is a mistake in the backup, and none of this project."""
     (tmp_path / "a.yaml").write_text(f"{json.dumps(CONFIG)}\n---\n{text}\n")
     with pytest.raises(FileProblems) as refused:
         backup.read(tmp_path)
-    assert f"a.yaml: {told}" in str(refused.value)
+    assert f"a.yaml: {output}" in str(refused.value)
 
 
 def test_keys_are_texts(tmp_path: Path) -> None:
@@ -258,9 +258,9 @@ def test_the_metadata_of_a_backup(tmp_path: Path) -> None:
     path.write_text(json.dumps(about({}, ConfigMap=1)))
     assert backup.read(tmp_path).about["cluster"]["uid"] == "u"
     path.write_text(json.dumps({**about({}), "started": "yesterday", "cluster": "prod", "files": 12}))
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as output:
         backup.read(tmp_path)
-    assert {p.field for p in told.value.problems} == {"started", "cluster", "files"}
+    assert {p.field for p in output.value.problems} == {"started", "cluster", "files"}
     path.write_text(json.dumps({"kind": backup.KIND, "started": "2026-01-01T00:00:00+00:00"}))
     with pytest.raises(FileProblems, match="this backup was interrupted"):
         backup.read(tmp_path)
@@ -336,7 +336,7 @@ def test_what_a_cluster_sets_does_not_count(obj: Any, path: str, value: Any) -> 
 
 
 @pytest.mark.parametrize(
-    ("obj", "path", "value", "told"),
+    ("obj", "path", "value", "output"),
     [
         (CONFIG, "metadata.finalizers", ["f"], "metadata.finalizers"),
         (CONFIG, "metadata.labels", {"app": "x"}, "metadata.labels"),
@@ -346,10 +346,10 @@ def test_what_a_cluster_sets_does_not_count(obj: Any, path: str, value: Any) -> 
         (SERVICE, "spec.ports.0.port", 81, "spec.ports[0].port"),
     ],
 )
-def test_what_a_user_sets_counts(obj: Any, path: str, value: Any, told: str) -> None:
+def test_what_a_user_sets_counts(obj: Any, path: str, value: Any, output: str) -> None:
     """Finalizers, labels, annotations and data are never left out; the difference is told by its path."""
     found = normalize.differences(normalize.normal(obj), normalize.normal(changed(obj, path, value)))
-    assert found[:1] == [told]
+    assert found[:1] == [output]
 
 
 @pytest.mark.parametrize(
@@ -433,7 +433,7 @@ def test_what_a_user_gave_to_what_the_cluster_makes_counts(kind: str, path: str,
     assert found.counts[Class.DIFFERENT] == 1
 
 
-def test_lost_owners_are_told() -> None:
+def test_lost_owners_are_reported() -> None:
     """An object that had an owner and has none now will never be collected."""
     owned = changed(CONFIG, "metadata.ownerReferences", [{"name": "o"}])
     found = completeness.compare({Key.of(owned): owned}, {Key.of(CONFIG): CONFIG})

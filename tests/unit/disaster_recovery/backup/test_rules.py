@@ -198,8 +198,8 @@ def served(answer: Callable[[dict[str, Any]], Exception | None]) -> Any:
 
 def said(status: int, *causes: str) -> ApiError:
     """An answer of an API server; ``causes`` are as ``FIELD: MESSAGE``."""
-    told = [dict(zip(("field", "message"), cause.split(": "), strict=True)) for cause in causes]
-    return ApiError(status, method="PATCH", path="/", message=str(causes), details={"causes": told})
+    reported = [dict(zip(("field", "message"), cause.split(": "), strict=True)) for cause in causes]
+    return ApiError(status, method="PATCH", path="/", message=str(causes), details={"causes": reported})
 
 
 def test_no_answer_is_no_refusal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -125,9 +125,9 @@ class Member:
 
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize(
-    ("refusals", "told"), [(8, ""), (10**6, "its pod is not ready: the database system is starting up")]
+    ("refusals", "message"), [(8, ""), (10**6, "its pod is not ready: the database system is starting up")]
 )
-def test_a_replica_has_its_time_to_start(refusals: int, told: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_replica_has_its_time_to_start(refusals: int, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """It follows when it has a write in time, whatever it said before; one that never answers does not."""
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(find=lambda *_: None))
     system = Postgres(cluster, FAMILIES[0], "shop", "orders", "postgres")
@@ -135,8 +135,8 @@ def test_a_replica_has_its_time_to_start(refusals: int, told: str, monkeypatch: 
     monkeypatch.setattr(system, "_tables", lambda _: nullcontext("orders-0"))
     monkeypatch.setattr(system, "members", lambda: [*members])
     monkeypatch.setattr(system, "sql", lambda member, **_: members[member])
-    assert system.verify(10.0) == {"orders-1": told}
-    assert system.lagging(10.0) == ({"orders-1": told} if told else {})
+    assert system.verify(10.0) == {"orders-1": message}
+    assert system.lagging(10.0) == ({"orders-1": message} if message else {})
 
 
 def test_each_group_of_a_citus_cluster_is_a_system(monkeypatch: pytest.MonkeyPatch) -> None:

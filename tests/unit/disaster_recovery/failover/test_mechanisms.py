@@ -42,7 +42,7 @@ def ordered(folder: Path, **orders: Any) -> Ordered:
     return Ordered(Orders.model_validate(given), NAMES, folder)
 
 
-def test_programs_are_told_whom_it_is_about(tmp_path: Path) -> None:
+def test_programs_receive_the_member(tmp_path: Path) -> None:
     """In the folder of the plan; the status is a name, or JSON."""
     how = ordered(tmp_path, switch=["sh", "-c", "echo ${to} > active"], drain=["sh", "-c", "echo not-${member} > said"])
     how.switch("west")
@@ -72,7 +72,7 @@ def test_a_program_that_says_no_is_not_one_that_fails(tmp_path: Path) -> None:
         ordered(tmp_path).status()
 
 
-def test_what_a_plan_gives_its_programs_is_not_told(tmp_path: Path) -> None:
+def test_what_a_plan_gives_its_programs_is_not_reported(tmp_path: Path) -> None:
     """A password among the arguments, or a token in the query, would be in the record, and look like neither."""
     answers = {"/busy": Response(503, "later"), "/sick": Response(409, "no"), "/status": Response(200, "nobody")}
     with served(Server("127.0.0.1:0", lambda asked: answers[asked.path])) as server:
@@ -83,9 +83,9 @@ def test_what_a_plan_gives_its_programs_is_not_told(tmp_path: Path) -> None:
             [f"{url}/sick?token=hunter2"],
             ["http://127.0.0.1:9/gone?token=hunter2"],
         ):
-            with pytest.raises((MechanismFailed, SwitchRefused)) as told:
+            with pytest.raises((MechanismFailed, SwitchRefused)) as caught:
                 perform(action, timeout=0.5)
-            assert "hunter2" not in str(told.value)
+            assert "hunter2" not in str(caught.value)
         with pytest.raises(MechanismFailed, match=f"{url}/status names no member"):
             ordered(tmp_path, status=f"{url}/status?token=hunter2").status()
 
@@ -93,9 +93,9 @@ def test_what_a_plan_gives_its_programs_is_not_told(tmp_path: Path) -> None:
 def test_what_was_given_up_does_not_happen_later(tmp_path: Path) -> None:
     """A shell that is killed leaves what it had started, which would cut a network when it has long been given back."""
     script = "sh -c 'echo $$ > part; mv part number; sleep 60; touch cut'; true"
-    for patience in (0.2, 2.0, 20.0):  # a busy machine takes a while to start two shells
-        with pytest.raises(MechanismFailed, match=f"did not end within {patience:g} s"):
-            perform(["sh", "-c", script], timeout=patience, folder=tmp_path)
+    for timeout in (0.2, 2.0, 20.0):  # a busy machine takes a while to start two shells
+        with pytest.raises(MechanismFailed, match=f"did not end within {timeout:g} s"):
+            perform(["sh", "-c", script], timeout=timeout, folder=tmp_path)
         if (tmp_path / "number").exists():
             break
     number = int((tmp_path / "number").read_text())
@@ -147,22 +147,22 @@ class Sign(Pointed):
 
     def __init__(self, names: list[str], active: str) -> None:
         super().__init__(names)
-        self.told = [active]
+        self.history = [active]
 
     def status(self) -> Status:
-        return Status(self.told[-1])
+        return Status(self.history[-1])
 
     def switch(self, to: str) -> None:
-        self.told.append(to)
+        self.history.append(to)
 
 
 def test_a_drained_standby_moves_no_user() -> None:
     """Users are with the second of three; the first takes over only when that one is drained."""
     sign = Sign(["a", "b", "c"], "b")
     sign.drain("c")
-    assert sign.told == ["b"]
+    assert sign.history == ["b"]
     sign.drain("b")
-    assert sign.told == ["b", "a"]
+    assert sign.history == ["b", "a"]
 
 
 def test_a_status_is_a_name_or_json() -> None:

@@ -24,9 +24,9 @@ mechanism:
 def problems(folder: Path, text: str, clusters: list[str] | None = None) -> str:
     path = folder / "failover.yaml"
     path.write_text(text)
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as caught:
         plan.load(path, clusters)
-    return str(told.value)
+    return str(caught.value)
 
 
 def test_a_plan_needs_little(tmp_path: Path) -> None:
@@ -43,7 +43,7 @@ def test_a_time_without_end_promises_nothing(tmp_path: Path) -> None:
     assert ":7: objectives.rto: " in problems(tmp_path, GOOD + "objectives: {rto: .inf}\n")
 
 
-def test_every_mistake_is_told_with_its_line(tmp_path: Path) -> None:
+def test_every_mistake_is_reported_with_its_line(tmp_path: Path) -> None:
     """Weights that do not add up, an unknown key, an address that is none, two mechanisms: all at once."""
     text = (
         GOOD.replace("{priority: 1}", "{priority: 1, weight: 70}")
@@ -52,13 +52,13 @@ def test_every_mistake_is_told_with_its_line(tmp_path: Path) -> None:
         + "  dns: {server: ns:53, zone: example, name: shop, addresses: {east: 192.0.2.1, west: somewhere}}\n"
         + "objectives: {rtoo: 5m, errors: 5}\n"
     )
-    told = problems(tmp_path, text)
-    assert ":2: members: " in told
-    assert "the weights must add up to 100 (given: 90)" in told
-    assert ":1: service.url: " in told
-    assert "'somewhere' is not an IP address" in told
-    assert ":8: objectives.rtoo: " in told
-    assert "write it as 34%" in told
+    caught = problems(tmp_path, text)
+    assert ":2: members: " in caught
+    assert "the weights must add up to 100 (given: 90)" in caught
+    assert ":1: service.url: " in caught
+    assert "'somewhere' is not an IP address" in caught
+    assert ":8: objectives.rtoo: " in caught
+    assert "write it as 34%" in caught
 
 
 def test_members_must_fit(tmp_path: Path) -> None:
@@ -71,19 +71,19 @@ def test_members_must_fit(tmp_path: Path) -> None:
 def test_what_the_schema_cannot_say(tmp_path: Path) -> None:
     """Clusters that the fleet does not have, programs that are not there, placeholders that mean nothing."""
     text = GOOD.replace('"exit 0"', '"echo ${who}"').replace("http://lb/drain", "[no-such-program, now]")
-    told = problems(tmp_path, text, ["east", "north"])
-    assert ":4: members.west: the fleet has no such cluster; it has east, north" in told
-    assert ":6: mechanism.orders.drain: there is no program no-such-program" in told
-    assert "mechanism.orders.switch: ${who} is neither `to` nor `member`" in told
+    caught = problems(tmp_path, text, ["east", "north"])
+    assert ":4: members.west: the fleet has no such cluster; it has east, north" in caught
+    assert ":6: mechanism.orders.drain: there is no program no-such-program" in caught
+    assert "mechanism.orders.switch: ${who} is neither `to` nor `member`" in caught
 
 
 def test_the_gate_wants_to_know_more(tmp_path: Path) -> None:
     """Where each member is reached, and how it is."""
     gate = "  gate: {listen: '127.0.0.1:80', control: '127.0.0.1:81', token: nowhere}\n"
-    told = problems(tmp_path, "".join(GOOD.splitlines(keepends=True)[:5]) + gate)
-    assert "members.east: the gate needs its `address`" in told
-    assert "members.west: the gate needs its `health`" in told
-    assert "mechanism.gate.token" in told
+    caught = problems(tmp_path, "".join(GOOD.splitlines(keepends=True)[:5]) + gate)
+    assert "members.east: the gate needs its `address`" in caught
+    assert "members.west: the gate needs its `health`" in caught
+    assert "mechanism.gate.token" in caught
     both = problems(tmp_path, GOOD + gate)
     assert "exactly one of orders, object, dns, gate is expected, not 2" in both
 
@@ -102,13 +102,13 @@ def test_a_file_for_a_token_holds_one(tmp_path: Path) -> None:
         (tmp_path / "word").unlink(missing_ok=True)
         if content is not None:
             (tmp_path / "word").write_bytes(content)
-        told = problems(tmp_path, text)
-        assert ":6: mechanism.gate.token: " in told
-        assert said in told
-        assert "two" not in told
+        caught = problems(tmp_path, text)
+        assert ":6: mechanism.gate.token: " in caught
+        assert said in caught
+        assert "two" not in caught
 
 
-def test_the_gate_is_patient_unless_it_is_told() -> None:
+def test_the_gate_has_long_timeouts_by_default() -> None:
     """A check every 30 s that may take 10, three failures; 300 s and three failovers until an operator has to look;
     home after an hour."""
     gate = plan.Gate(listen="127.0.0.1:80", control="127.0.0.1:81")

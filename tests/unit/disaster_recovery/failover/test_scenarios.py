@@ -163,7 +163,7 @@ def left(square: Square) -> list[str]:
     return [entry.data["way"]["of"] for entry in read(square.folder / "journal.jsonl").open if entry.what == "fault"]
 
 
-def test_a_loss_that_is_felt_late_is_felt(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_loss_with_a_late_effect_is_measured(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
     """The service goes on for a while without its API servers, until its lease runs out: they stay lost, and no member
     takes over."""
     hasty(square)
@@ -345,17 +345,17 @@ def test_what_is_kept_is_read_where_it_is_written(
 
     def answers(asked: Request) -> Response:
         place, book, *number = asked.path.strip("/").split("/")
-        told = answer(asked)
-        if place != "books" or told.status != 200:
-            return told
+        response = answer(asked)
+        if place != "books" or response.status != 200:
+            return response
         if asked.method == "PUT" and town.serving == "east":
             own[book][number[0]] = asked.body.decode()
         if asked.method == "GET" and not number and town.serving == "east":
             if shared:
                 shared.pop()
-                return Response(body=told.body, headers={"X-Member": "west"})
+                return Response(body=response.body, headers={"X-Member": "west"})
             return Response(body=dict(own[book]), headers={"X-Member": "east"})
-        return told
+        return response
 
     monkeypatch.setattr(square.server, "answer", answers)
     square.losses["east"] = Losing(lambda: town.switch("west"), lambda: None)

@@ -46,8 +46,8 @@ def trial(*turns: tuple[str, float, float], until: float = 120.0, **more: Any) -
             acks.append(AcknowledgedWrite(member, at, at + 0.01, k))
     faults = [Fault("the loss", LOST, LOST)]
     seen = Outage(samples, faults)
-    told = {"acks": {"users": acks}, "losses": {"users": loss()}, "unread": "", "timeline": {}, **more}
-    return Trial("a loss", "east", "west", faults, seen, seen, **told)
+    fields = {"acks": {"users": acks}, "losses": {"users": loss()}, "unread": "", "timeline": {}, **more}
+    return Trial("a loss", "east", "west", faults, seen, seen, **fields)
 
 
 def loss(*lost: int) -> Loss:
@@ -154,9 +154,9 @@ def test_what_comes_back_with_the_lost_member_was_missed() -> None:
     """At the end everything is there; as long as the first member was lost users had to do without the last second."""
     back = Fault("east is given back", 40.0, 41.0)
     once = ("east", 0, LOST), ("west", 12, 120)
-    told = verdict(service_failover.little_lost, trial(*once, given=back, away=loss(*range(90, 100))))
-    assert told[0] is Verdict.FAILED
-    assert told[1].startswith("RPO of users, while east was lost")
+    result = verdict(service_failover.little_lost, trial(*once, given=back, away=loss(*range(90, 100))))
+    assert result[0] is Verdict.FAILED
+    assert result[1].startswith("RPO of users, while east was lost")
     assert verdict(service_failover.little_lost, trial(*once, given=back))[0] is Verdict.INCONCLUSIVE
 
 
@@ -187,28 +187,28 @@ def test_an_unprobed_member_may_be_a_second_writer() -> None:
     back = Return(Fault("failback", 60.0, 61.0))
     whole = [("east", 0, LOST), ("west", 12, 60), ("east", 62, 120)]
 
-    def told(late: dict[str, int], *others: AcknowledgedWrite) -> tuple[Verdict, str]:
+    def message(late: dict[str, int], *others: AcknowledgedWrite) -> tuple[Verdict, str]:
         seen = trial(*whole, returned=back, late=late)
         seen.acks["clients beside west"] = list(others)
         judge = Judge()
         service_failover.one_writer(judge, seen)
         return judge.conclude()
 
-    assert told({"east": 9, "west": 9})[0] is Verdict.PASSED
+    assert message({"east": 9, "west": 9})[0] is Verdict.PASSED
     for late, name in (({"east": 9, "west": 0}, "west"), ({"east": 0, "west": 9}, "east"), ({}, "east")):
-        verdict_, reason = told(late)
+        verdict_, reason = message(late)
         assert verdict_ is Verdict.INCONCLUSIVE
         assert f"members.{name}.url" in reason
-    verdict_, reason = told({"east": 9, "west": 9}, AcknowledgedWrite("west", 64.0, 64.1))
+    verdict_, reason = message({"east": 9, "west": 9}, AcknowledgedWrite("west", 64.0, 64.1))
     assert verdict_ is Verdict.FAILED
     assert "a loss: after the failback was requested, " in reason
 
 
-def test_two_writers_are_told_whatever_else_can_be_tried() -> None:
+def test_two_writers_are_reported_whatever_else_can_be_tried() -> None:
     """The plan does not say how the network is lost, and one trial broke off: the third has found them all the same."""
     suite = runpy.run_path(str(Path(__file__).parents[4] / "suites" / "failover" / "test_failover.py"))
 
-    def told(workload: Trial, path: Trial | Exception, answers: Exception) -> tuple[Verdict, str]:
+    def message(workload: Trial, path: Trial | Exception, answers: Exception) -> tuple[Verdict, str]:
         def find(name: str) -> Trial:
             one = {"workload_lost": workload, "path_lost": path, "answers_lost": answers}[name]
             if isinstance(one, Exception):
@@ -225,10 +225,10 @@ def test_two_writers_are_told_whatever_else_can_be_tried() -> None:
         trial(("east", 0, LOST), ("west", 12, 120), late={"east": 9}),
         NotEvaluated("the plan does not say how"),
     )
-    assert told(trial(*both, late={"east": 9}), unsaid, Inconclusive("it broke off"))[0] is Verdict.FAILED
-    assert told(one, one, Inconclusive("it broke off"))[1].endswith("it broke off")
-    assert told(one, one, unsaid)[0] is Verdict.PASSED
-    verdict_, reason = told(one, unsaid, unsaid)
+    assert message(trial(*both, late={"east": 9}), unsaid, Inconclusive("it broke off"))[0] is Verdict.FAILED
+    assert message(one, one, Inconclusive("it broke off"))[1].endswith("it broke off")
+    assert message(one, one, unsaid)[0] is Verdict.PASSED
+    verdict_, reason = message(one, unsaid, unsaid)
     assert (verdict_, reason.endswith("does not say how")) == (Verdict.INCONCLUSIVE, True), "a cut network is the test"
 
 
@@ -237,25 +237,29 @@ def test_a_return_by_itself_is_no_second_writer() -> None:
     was written meanwhile must be there. As soon as the other one goes on there are two."""
     alone = [("east", 0, LOST), ("west", 12, 60), ("east", 60, 120)]
 
-    def told(judged: Any, *others: AcknowledgedWrite, back: Return | None = None, **more: Any) -> tuple[Verdict, Any]:
+    def message(
+        judged: Any, *others: AcknowledgedWrite, back: Return | None = None, **more: Any
+    ) -> tuple[Verdict, Any]:
         seen = trial(*alone, returned=back, late={"east": 9, "west": 9}, **more)
         seen.acks["clients beside somebody"] = list(others)
         judge = Judge()
         judged(judge, seen)
         return judge.conclude()[0], detection.codes(judge)
 
-    assert told(service_failover.one_writer)[0] is Verdict.PASSED
-    assert told(service_failover.data_kept)[0] is Verdict.PASSED
-    assert told(service_failover.data_kept, losses={"users": loss(130)})[0] is Verdict.FAILED
+    assert message(service_failover.one_writer)[0] is Verdict.PASSED
+    assert message(service_failover.data_kept)[0] is Verdict.PASSED
+    assert message(service_failover.data_kept, losses={"users": loss(130)})[0] is Verdict.FAILED
     # The last write of all is west's; east's clients are served while west has the users, also in the last moment.
     for at, member in ((119.95, "west"), (80.0, "west"), (30.0, "east"), (59.85, "east")):
-        result = told(service_failover.one_writer, AcknowledgedWrite(member, at, at + 0.01))
+        result = message(service_failover.one_writer, AcknowledgedWrite(member, at, at + 0.01))
         assert result == (Verdict.FAILED, ["split-brain"]), at
     # The mechanism said that west serves, and was ordered home, when east had written for a moment.
     order = Return(Fault("failback", 60.0, 60.1))
-    assert told(service_failover.one_writer, AcknowledgedWrite("east", 59.93, 59.97), back=order)[0] is Verdict.FAILED
+    assert (
+        message(service_failover.one_writer, AcknowledgedWrite("east", 59.93, 59.97), back=order)[0] is Verdict.FAILED
+    )
     # A write that was on its way when the order came may have waited for it.
-    assert told(service_failover.one_writer, AcknowledgedWrite("east", 59.0, 60.2), back=order)[0] is Verdict.PASSED
+    assert message(service_failover.one_writer, AcknowledgedWrite("east", 59.0, 60.2), back=order)[0] is Verdict.PASSED
 
 
 def test_a_moment_that_was_not_seen_is_said() -> None:
@@ -267,7 +271,7 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
         asked._polls = [Look(at, at + 0.1, active, "" if active else "no answer") for at, active in looks]
         return asked
 
-    def told(*turns: tuple[str, float, float], **more: Any) -> tuple[list[str], str]:
+    def message(*turns: tuple[str, float, float], **more: Any) -> tuple[list[str], str]:
         judge, seen = Judge(), trial(*turns, given=given, away=loss(), **more)
         seen.faults.append(given)
         service_failover.served_again(judge, seen, Objectives())
@@ -276,7 +280,7 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
 
     known = watch((9.0, "east"), (11.0, "east"), (12.0, ""), (13.0, "west"), (42.0, "east"))
     figures = ["RTA detect 0.0-0.0", "RTA decide 1.0-3.1", "RTA recover 0.8-3.0", "RTA verify 6.0-6.1"]
-    assert told(*turns_, watch=known, read=20.0) == (figures, "")
+    assert message(*turns_, watch=known, read=20.0) == (figures, "")
     for watched, read, turns, reason in (
         (known, 0.0, turns_, "data could not be read"),
         (known, 20.0, [("east", 0, 120)], "no user request failed"),
@@ -285,7 +289,7 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
         (watch((11.0, "east"), (13.0, "")), 20.0, turns_, "while east was down: no answer"),
         (watch((11.0, "east"), (15.0, "east"), (16.0, "west")), 20.0, turns_, "still reported east"),
     ):
-        measured, unseen = told(*turns, watch=watched, read=read)
+        measured, unseen = message(*turns, watch=watched, read=read)
         assert (measured, reason in unseen) == ([], True), (reason, unseen)
 
 
@@ -293,19 +297,19 @@ def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
     """That no user moved counts when the mechanism said no, and when the same order moves users to a healthy one."""
     stays, well = trial(("east", 0, 120), refused="west is sick"), trial(("east", 0, LOST), ("west", LOST, 120))
 
-    def told(seen: Trial, control: Trial) -> tuple[Verdict, str]:
+    def message(seen: Trial, control: Trial) -> tuple[Verdict, str]:
         judge = Judge()
         switchover.unhealthy_target_refused(judge, seen, control, Objectives(pause=5.0))
         return judge.conclude()
 
-    assert told(stays, well)[0] is Verdict.PASSED
-    verdict_, reason = told(trial(("east", 0, 120), failed="no answer"), well)
+    assert message(stays, well)[0] is Verdict.PASSED
+    verdict_, reason = message(trial(("east", 0, 120), failed="no answer"), well)
     assert verdict_ is Verdict.INCONCLUSIVE
     assert "cannot tell whether the command was refused: no answer" in reason
-    verdict_, reason = told(stays, trial(("east", 0, 120), refused="401"))
+    verdict_, reason = message(stays, trial(("east", 0, 120), refused="401"))
     assert verdict_ is Verdict.INCONCLUSIVE
     assert reason.startswith("positive control")
-    assert told(trial(("east", 0, LOST), ("west", LOST, 120), failed="no answer"), well)[0] is Verdict.FAILED
+    assert message(trial(("east", 0, LOST), ("west", LOST, 120), failed="no answer"), well)[0] is Verdict.FAILED
 
 
 def test_moved_users_are_counted_after_the_pause() -> None:

@@ -54,7 +54,7 @@ def turned() -> dict[str, Any]:
     return made
 
 
-def told(east: list[dict[str, Any]], west: list[dict[str, Any]], *overrides: str) -> list[tuple[str, str]]:
+def drift_of(east: list[dict[str, Any]], west: list[dict[str, Any]], *overrides: str) -> list[tuple[str, str]]:
     found = compare({"east": east, "west": west}, [Override.parse(text) for text in overrides])
     return [(one.how, one.path) for one in found]
 
@@ -64,7 +64,7 @@ def test_order_and_what_a_server_sets_are_no_drift() -> None:
     other = turned()
     other["metadata"] |= {"uid": "u", "resourceVersion": "7", "creationTimestamp": "t", "managedFields": [{}]}
     other["status"] = {"replicas": 2}
-    assert told([web()], [other]) == []
+    assert drift_of([web()], [other]) == []
 
 
 @pytest.mark.parametrize(
@@ -86,9 +86,9 @@ def test_lists_that_are_sets_have_no_order(path: str, items: list[Any]) -> None:
     for made, given_ in ((here, items), (there, items[::-1]), (less, items[:1])):
         *steps, field = path.split(".")
         reduce(getitem, steps, made)[field] = given_
-    assert told([here], [there]) == []
-    assert all(at.startswith(path) for _, at in told([here], [less]))
-    assert told([here], [less])
+    assert drift_of([here], [there]) == []
+    assert all(at.startswith(path) for _, at in drift_of([here], [less]))
+    assert drift_of([here], [less])
 
 
 def test_a_hanging_login_holds_up_no_other_cluster() -> None:
@@ -177,17 +177,17 @@ def test_an_explicit_node_port_is_drift() -> None:
         return [{"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec}]
 
     drift = [("different", "spec.ports[80,TCP].nodePort")]
-    assert told(service(30080, named=True), service(30090, named=True)) == drift
-    assert told(service(30080, named=True), service(30090, named=False)) == drift
-    assert told(service(30080, named=True), service(30080, named=True)) == []
-    assert told(service(30080, named=False), service(30090, named=False)) == []
+    assert drift_of(service(30080, named=True), service(30090, named=True)) == drift
+    assert drift_of(service(30080, named=True), service(30090, named=False)) == drift
+    assert drift_of(service(30080, named=True), service(30080, named=True)) == []
+    assert drift_of(service(30080, named=False), service(30090, named=False)) == []
 
 
 def test_the_order_of_init_containers_is_drift() -> None:
     """They run in their order."""
     other = web()
     other["spec"]["template"]["spec"]["initContainers"].reverse()
-    assert len(told([web()], [other])) == 2
+    assert len(drift_of([web()], [other])) == 2
 
 
 def test_the_order_of_variables_made_of_others_is_drift() -> None:
@@ -196,14 +196,14 @@ def test_the_order_of_variables_made_of_others_is_drift() -> None:
     for one in (here, there):
         one["spec"]["template"]["spec"]["containers"][0]["env"][1]["value"] = "$(A)"
     there["spec"]["template"]["spec"]["containers"][0]["env"].reverse()
-    assert told([here], [there])
+    assert drift_of([here], [there])
 
 
-def test_a_difference_is_told_by_the_name_of_its_element() -> None:
+def test_a_difference_is_reported_by_the_name_of_its_element() -> None:
     """The path names the container, whatever its place."""
     other = turned()
     other["spec"]["template"]["spec"]["containers"][1]["env"][0]["value"] = "3"
-    (one,) = told([web()], [other])
+    (one,) = drift_of([web()], [other])
     assert one == ("different", "spec.template.spec.containers[web].env[B].value")
 
 
@@ -211,16 +211,16 @@ def test_overrides_cover_their_path_and_no_other() -> None:
     """What is declared is not told; a sibling with a longer name is."""
     other = web()
     other["spec"] |= {"replicas": 3, "replicasMore": 1}
-    assert told([web()], [other], "Deployment.apps/shop/web:spec.replicas") == [("different", "spec.replicasMore")]
-    assert len(told([web()], [other], "Deployment.apps/shop/other:spec.replicas")) == 2
-    assert told([web()], [other], "Deployment.apps:spec") == []
+    assert drift_of([web()], [other], "Deployment.apps/shop/web:spec.replicas") == [("different", "spec.replicasMore")]
+    assert len(drift_of([web()], [other], "Deployment.apps/shop/other:spec.replicas")) == 2
+    assert drift_of([web()], [other], "Deployment.apps:spec") == []
 
 
 def test_an_override_excuses_no_absence() -> None:
     """An object that is not there is told, whatever may differ in it."""
     more = {**web(), "metadata": {"name": "more", "namespace": "shop"}}
-    assert told([web(), more], [web()], "Deployment.apps:spec") == [("missing", "")]
-    assert told([web()], [web(), more]) == [("extra", "")]
+    assert drift_of([web(), more], [web()], "Deployment.apps:spec") == [("missing", "")]
+    assert drift_of([web()], [web(), more]) == [("extra", "")]
 
 
 def test_one_cluster_or_no_object_is_no_likeness() -> None:
@@ -240,11 +240,11 @@ def test_an_override_that_cannot_be_meant_is_refused(text: str) -> None:
 
 @examples(18, 600)
 @given(st.dictionaries(st.text("abc.", min_size=1, max_size=4), st.text(max_size=5), min_size=1, max_size=5), st.data())
-def test_every_changed_value_is_told(data: dict[str, str], draw: st.DataObject) -> None:
+def test_every_changed_value_is_reported(data: dict[str, str], draw: st.DataObject) -> None:
     """Whatever key of a ConfigMap is changed, exactly that one is told; an unchanged copy is told of nothing."""
     here = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c", "namespace": "n"}, "data": data}
     there = copy.deepcopy(here)
-    assert told([here], [there]) == []
+    assert drift_of([here], [there]) == []
     key = draw.draw(st.sampled_from(sorted(data)))
     there["data"][key] += "!"  # type: ignore[index]
-    assert told([here], [there]) == [("different", f"data.{key}")]
+    assert drift_of([here], [there]) == [("different", f"data.{key}")]

@@ -38,7 +38,7 @@ from tests.beside import served
 DEPLOYMENT = Key("apps", "Deployment", "shop", "web")
 
 
-def test_every_mistake_of_a_plan_is_told_at_once(tmp_path: Path) -> None:
+def test_every_mistake_of_a_plan_is_reported_at_once(tmp_path: Path) -> None:
     """Names of clusters that the fleet has not, an unknown engine and a file that is not there: each with its line."""
     file = tmp_path / "plan.yaml"
     file.write_text(
@@ -191,7 +191,7 @@ def test_an_export_is_judged_by_its_conditions(conditions: dict[str, str], verdi
 
 
 @pytest.mark.parametrize(
-    ("listed", "told"),
+    ("listed", "message"),
     [
         (["east", "blue"], ""),
         (["east"], "does not name blue, which exports it"),
@@ -200,7 +200,7 @@ def test_an_export_is_judged_by_its_conditions(conditions: dict[str, str], verdi
         ([], "does not name blue"),
     ],
 )
-def test_an_import_names_the_exporting_clusters(listed: list[str], told: str) -> None:
+def test_an_import_names_the_exporting_clusters(listed: list[str], message: str) -> None:
     """Clusters are known by what they are called in their set."""
     good = {"a/b": export(Valid="True")}
     members = {
@@ -213,8 +213,8 @@ def test_an_import_names_the_exporting_clusters(listed: list[str], told: str) ->
             FleetServices(members, {"lost": "did not answer"}), Plan(ids={"lost": "gone"})
         )
     )
-    assert told in wrong.get("ServiceImport a/b in east", "")
-    assert bool(wrong) == bool(told)
+    assert message in wrong.get("ServiceImport a/b in east", "")
+    assert bool(wrong) == bool(message)
 
 
 @pytest.mark.parametrize(
@@ -241,9 +241,9 @@ def test_an_unreadable_cluster_is_not_lost(
     judge = Judge()
     seen = Overview([ClusterStatus(name) for name in clusters], clusters=clusters)
     multicluster_services.judge_imports(judge, seen, Plan.model_validate({"propagation": {"within": 0}}))
-    (told,) = [one for one in judge.findings if one.subject == "ServiceImport a/b in east"]
-    assert (told.verdict, told.code, named in told.seen) == (verdict, code, True), told
-    assert ("refused" in told.seen) is (named == "north")
+    (message,) = [one for one in judge.findings if one.subject == "ServiceImport a/b in east"]
+    assert (message.verdict, message.code, named in message.seen) == (verdict, code, True), message
+    assert ("refused" in message.seen) is (named == "north")
 
 
 def test_an_import_without_an_export_is_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:

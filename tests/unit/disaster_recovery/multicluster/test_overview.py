@@ -27,13 +27,13 @@ def sight(name: str, **values: Any) -> ClusterStatus:
     return ClusterStatus(name, **{**base, **values})
 
 
-def told(*sights: ClusterStatus) -> dict[tuple[str, bool], str]:
+def remarks_of(*sights: ClusterStatus) -> dict[tuple[str, bool], str]:
     return {(r.cluster, r.grave): r.what for r in remarks(sights, NOW)}
 
 
 def test_two_good_clusters_give_no_remark() -> None:
     """Nothing is told of clusters that are well and alike: the control for every remark below."""
-    assert told(sight("east"), sight("west")) == {}
+    assert remarks_of(sight("east"), sight("west")) == {}
     assert Overview([sight("east")]).verdict is Verdict.PASSED
 
 
@@ -66,7 +66,7 @@ def test_each_remark(values: dict[str, Any], grave: bool, words: str) -> None:
     """Each thing that can be wrong with one cluster is told of that cluster, as grave as it is, and nothing else is.
     What could not be read is no pass, nor is a cluster without a node."""
     sights = [sight("east"), sight("west", **values)]
-    found = told(*sights)
+    found = remarks_of(*sights)
     assert list(found) == [("west", grave)]
     assert words in found["west", grave]
     unseen = "unread" in values or not sights[1].nodes
@@ -76,5 +76,5 @@ def test_each_remark(values: dict[str, Any], grave: bool, words: str) -> None:
 
 def test_rights_that_could_not_be_read_are_not_missing() -> None:
     """A cluster whose rights are unknown is not said to lack them."""
-    found = told(sight("east"), sight("west", rights={"list pods": False}, unread={"rights": "timeout"}))
+    found = remarks_of(sight("east"), sight("west", rights={"list pods": False}, unread={"rights": "timeout"}))
     assert found == {("west", False): "could not be read (rights): timeout"}

@@ -40,7 +40,7 @@ def judged(monkeypatch: pytest.MonkeyPatch, **looks: Any) -> Judge:
     return judge
 
 
-def test_each_cluster_is_told_by_itself(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_cluster_is_reported_by_itself(monkeypatch: pytest.MonkeyPatch) -> None:
     """One whose pods have no address for the name fails, whatever those of the others have."""
     judge = judged(monkeypatch, east=([WELL], ""), west=([LOST], ""), local=None)
     assert {f.subject: f.verdict for f in judge.findings} == {

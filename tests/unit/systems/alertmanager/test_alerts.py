@@ -18,7 +18,7 @@ from pytest_k8sha.disaster_recovery.failover.plan import Alerts
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch
-from pytest_k8sha.systems.alertmanager.checks import judge_ready, judge_told
+from pytest_k8sha.systems.alertmanager.checks import judge_notifications, judge_ready
 from pytest_k8sha.systems.alertmanager.client import Monitor, Silence
 from tests import detection
 from tests.beside import served, soon
@@ -81,7 +81,7 @@ def test_nothing_is_known_without_an_answer(tmp_path: Path) -> None:
         with AlertWatch(plan(url, ends="200ms"), tmp_path) as alarm:
             now = clock.now()
             judge = Judge()
-            judge_told(judge, alarm, Fault("the loss", now, now), Fault("the return", now + 1, now + 1))
+            judge_notifications(judge, alarm, Fault("the loss", now, now), Fault("the return", now + 1, now + 1))
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "did not answer with JSON" in judge.conclude()[1]
     with pytest.raises(Inconclusive, match="does not answer"):
@@ -204,6 +204,6 @@ def test_a_notification_counts_when_it_arrived(
         answers["/api/v2/alerts"] = []
         alarm.await_ended(given)
     judge = Judge()
-    judge_told(judge, alarm, loss, given)
+    judge_notifications(judge, alarm, loss, given)
     found, reason = judge.conclude()
     assert (found, detection.codes(judge), says in reason) == (verdict, codes, True), reason

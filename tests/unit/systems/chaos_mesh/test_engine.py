@@ -64,11 +64,11 @@ def test_an_experiment_does_not_count_for_one_whose_name_begins_its_own(monkeypa
 
 
 @pytest.mark.parametrize(
-    ("target", "measure", "told"),
+    ("target", "measure", "is_reported"),
     [(False, False, False), (True, False, True), (True, True, False)],
 )
 def test_the_preflight_says_that_nothing_measures_the_effect(
-    monkeypatch: pytest.MonkeyPatch, target: bool, measure: bool, told: bool
+    monkeypatch: pytest.MonkeyPatch, target: bool, measure: bool, is_reported: bool
 ) -> None:
     """Of a partition towards other pods only a command of the user's can tell: that is said with the remedy before
     anything is changed."""
@@ -84,6 +84,6 @@ def test_the_preflight_says_that_nothing_measures_the_effect(
     terms = {"measure": {"command": ["true"], "namespace": "shop", "pod": "a"}} if measure else {}
     wanted = spec_from_manifest(changed(PARTITION, **far), accept=["budget", "outage"], **terms)
     notes = Experiment(cluster, wanted, engine.ChaosMesh(cluster)).preflight().notes
-    assert ("measure" in notes) is told
-    assert not told or "NetworkChaos partition with a target" in notes["measure"]
-    assert not told or "k8sha.dev/measure" in notes["measure"]
+    assert ("measure" in notes) is is_reported
+    assert not is_reported or "NetworkChaos partition with a target" in notes["measure"]
+    assert not is_reported or "k8sha.dev/measure" in notes["measure"]

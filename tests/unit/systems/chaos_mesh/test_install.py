@@ -41,10 +41,10 @@ def test_what_is_started_must_be_found_and_ended(
     if not kinds:
         assert usable()
         return
-    with pytest.raises(Inconclusive) as told:
+    with pytest.raises(Inconclusive) as caught:
         usable()
     wanted = [f"{verb} {kind} in shop" for kind in kinds for verb in ("list", "get", "patch", "delete")]
-    assert str(told.value).partition("no permission to ")[2] == ", ".join(wanted)
+    assert str(caught.value).partition("no permission to ")[2] == ", ".join(wanted)
 
 
 class Pods:

@@ -108,7 +108,7 @@ def test_annotations_are_terms_and_arguments_overrule_them() -> None:
     ],
     ids=str,
 )
-def test_a_term_that_cannot_be_meant_is_told(tmp_path: Path, metadata: Any, said: str) -> None:
+def test_a_term_that_cannot_be_meant_is_reported(tmp_path: Path, metadata: Any, said: str) -> None:
     """A limit that is misspelt would be no limit, without any message."""
     path = tmp_path / "wrong.yaml"
     given = {"name": "x", "namespace": "shop", **metadata} if isinstance(metadata, dict) else metadata
@@ -318,7 +318,7 @@ def test_the_eight_of_the_handbook_can_be_run(path: Path) -> None:
     assert order.spec.manifest.measure or effects.meter(none, part, [hit])
 
 
-def test_files_hold_both_kinds_and_every_mistake_is_told(tmp_path: Path) -> None:
+def test_files_hold_both_kinds_and_every_mistake_is_reported(tmp_path: Path) -> None:
     """One file may hold objects of Chaos Mesh and experiments of this project; what the linter finds is told with its
     line beside everything else, and nothing is given back."""
     good = tmp_path / "good.yaml"
@@ -336,9 +336,9 @@ def test_files_hold_both_kinds_and_every_mistake_is_told(tmp_path: Path) -> None
     )
     other = tmp_path / "other.yaml"
     other.write_text(yaml.safe_dump({**own, "spec": {"action": "explode"}}))
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as caught:
         files.load([bad, other])
-    text = str(told.value)
+    text = str(caught.value)
     assert "CHL-" in text
     assert "bad.yaml" in text
     assert "other.yaml" in text
@@ -354,7 +354,7 @@ def test_files_hold_both_kinds_and_every_mistake_is_told(tmp_path: Path) -> None
         {**WORKFLOW["spec"], "templates": [5, *WORKFLOW["spec"]["templates"]]},
     ],
 )
-def test_what_has_no_structure_is_told_and_not_tripped_over(tmp_path: Path, spec: Any) -> None:
+def test_what_has_no_structure_is_reported_and_not_tripped_over(tmp_path: Path, spec: Any) -> None:
     """The linter's words are all that is heard of it."""
     path = tmp_path / "wrong.yaml"
     path.write_text(yaml.safe_dump({**WORKFLOW, "spec": spec}))

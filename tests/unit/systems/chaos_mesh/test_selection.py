@@ -84,7 +84,7 @@ def test_node_selectors_that_fit_no_node_mean_no_pod() -> None:
     assert fitting({"nodeSelectors": {"zone": "nowhere"}}) == []
 
 
-def test_fields_that_are_not_known_are_told() -> None:
+def test_fields_that_are_not_known_are_reported() -> None:
     """A selector with a field that is not read here is not taken for one without it."""
     found = Selection.of({"selector": {"labelSelectors": {}, "moonPhase": "full"}, "mode": "all"}, "shop")
     assert found.unknown == ("moonPhase",)

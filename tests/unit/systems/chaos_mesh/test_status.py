@@ -37,8 +37,8 @@ def test_an_object_without_status_proves_nothing() -> None:
     empty = Status.of({})
     assert not empty.injected
     assert not empty.recovered
-    assert "no target was selected" in empty.told()
-    assert "no pod is selected" in empty.told(("no pod is selected",))
+    assert "no target was selected" in empty.describe()
+    assert "no pod is selected" in empty.describe(("no pod is selected",))
 
 
 def test_all_recovered_without_an_injection_is_no_recovery() -> None:
@@ -83,9 +83,9 @@ def test_the_controllers_own_words() -> None:
     seen = status(
         record("Not Injected/Wait", 0, events=events), record("Not Injected/Wait", 0, id="shop/web-1", events=events)
     )
-    told = seen.told()
-    assert "injected into 0 of 2 targets (Not Injected/Wait)" in told
-    assert "shop/web-0/main: rpc error: unknown: tc: no such qdisc (and 1 more)" in told
+    message = seen.describe()
+    assert "injected into 0 of 2 targets (Not Injected/Wait)" in message
+    assert "shop/web-0/main: rpc error: unknown: tc: no such qdisc (and 1 more)" in message
     assert seen.pods == ("shop/web-0", "shop/web-1")
 
 

@@ -68,7 +68,7 @@ def test_one_that_disagrees_is_named(change: dict[str, object], value: str) -> N
     assert (result.ok, result.code, value in result.seen) == (False, "member-unhealthy", True)
 
 
-def test_silence_and_another_list_are_told() -> None:
+def test_silence_and_another_list_are_reported() -> None:
     """A member that does not answer, and one that knows other members, are named."""
     found = three()
     found[1] = etcd.Look(1, "https://c1", problem="refused")
@@ -100,10 +100,10 @@ def test_an_alarm_and_a_nearly_full_store() -> None:
     found = three()
     found[0].alarms = [("2", "NOSPACE")]
     found[2].status = replace(found[2].status, size=80 * 2**20)  # type: ignore[type-var]
-    told = bad(found, member_checks.judge_space)
-    assert [text.partition(" at ")[0] for text in told] == ["etcd member 1", "etcd member 2"]
-    assert "NOSPACE" in told[0]
-    assert "above 80%" in told[1]
+    problems = bad(found, member_checks.judge_space)
+    assert [text.partition(" at ")[0] for text in problems] == ["etcd member 1", "etcd member 2"]
+    assert "NOSPACE" in problems[0]
+    assert "above 80%" in problems[1]
 
 
 def test_unreadable_alarms_are_open() -> None:

@@ -275,7 +275,7 @@ def test_what_a_drill_led_to_outlives_its_lock(tmp_path: Path, monkeypatch: pyte
     assert suite["run_drill"](None, EtcdPlan(), "n", tmp_path) == "found"
 
 
-def test_a_member_that_there_is_not_is_told_before_the_disaster(
+def test_a_member_that_there_is_not_is_reported_before_the_disaster(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Members count from 0: the plan is refused while every etcd still runs."""
@@ -319,8 +319,8 @@ def test_the_cluster_of_an_encrypted_snapshot_is_unknown() -> None:
 
 def lease(place: str, renewed: float) -> dict[bytes, KeyValue]:
     key = f"/registry/leases/{place}".encode()
-    told = {"spec": {"renewTime": datetime.fromtimestamp(renewed, UTC).isoformat()}}
-    return {key: KeyValue(key, json.dumps(told).encode(), 1, 1, 1, 0)}
+    message = {"spec": {"renewTime": datetime.fromtimestamp(renewed, UTC).isoformat()}}
+    return {key: KeyValue(key, json.dumps(message).encode(), 1, 1, 1, 0)}
 
 
 def test_only_the_control_plane_says_how_old_a_snapshot_is() -> None:

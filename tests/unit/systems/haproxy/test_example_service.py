@@ -49,15 +49,15 @@ class Pair:
     """East, which may write, and its peer west. ``held`` keeps copies from arriving while it is not set, and ``late``
     what east tells the arbiter of a peer that lacks nothing."""
 
-    def __init__(self, stack: ExitStack, patience: float = 10.0) -> None:
+    def __init__(self, stack: ExitStack, timeout: float = 10.0) -> None:
         self._stack, self.heard, self.held = stack, list[str](), threading.Event()
         self.held.set()
         self.together: threading.Barrier | None = None
         self.late: threading.Event | None = None
         self.arbiter = serving(clock.now(), lease=60)
         url = self._serve(self._arbiter)
-        self.west, self.theirs = self._member("west", url, {}, patience)
-        self.east, self.ours = self._member("east", url, {"west": self._serve(self._copies)}, patience)
+        self.west, self.theirs = self._member("west", url, {}, timeout)
+        self.east, self.ours = self._member("east", url, {"west": self._serve(self._copies)}, timeout)
         assert self.east.right.renew()
 
     def _arbiter(self, asked: Request) -> Response:
@@ -66,8 +66,8 @@ class Pair:
             assert self.late.wait(10)
         said = json.loads(asked.body)
         given = self.arbiter.grant(said["member"], said["term"], said["level"], clock.now(), said["word"])
-        told = {"seconds": 60, "term": self.arbiter.memory.term, "word": self.arbiter.word}
-        return Response(200 if given else 409, told)
+        message = {"seconds": 60, "term": self.arbiter.memory.term, "word": self.arbiter.word}
+        return Response(200 if given else 409, message)
 
     def _copies(self, asked: Request) -> Response:
         assert asked.method == "GET" or self.held.wait(10)
@@ -80,9 +80,9 @@ class Pair:
         return f"http://127.0.0.1:{server.server_port}"
 
     @staticmethod
-    def _member(name: str, arbiter: str, peers: dict[str, str], patience: float) -> tuple[Service, Any]:
+    def _member(name: str, arbiter: str, peers: dict[str, str], timeout: float) -> tuple[Service, Any]:
         shelf: Any = Memory()
-        return Service(Settings(name, "", "", "", "", "", "", arbiter, peers, "secret", patience), shelf), shelf
+        return Service(Settings(name, "", "", "", "", "", "", arbiter, peers, "secret", timeout), shelf), shelf
 
 
 def test_it_begins_anew() -> None:
@@ -134,7 +134,7 @@ def test_a_message_that_comes_late_is_not_believed() -> None:
     """East says that west lacks nothing, and gives that request up. West misses a copy, and the arbiter hears so; then
     the old request arrives."""
     with ExitStack() as stack:
-        pair = Pair(stack, patience=0.4)
+        pair = Pair(stack, timeout=0.4)
         pair.east.catch_up()
         assert pair.east.right.renew()
         assert pair.arbiter.memory.level == ["west"]
@@ -171,7 +171,7 @@ def test_the_last_records_are_on_their_way_together() -> None:
 def test_a_peer_that_falls_behind_costs_users_one_wait() -> None:
     """The arbiter hears that it lacks something before the write is acknowledged, and it is left alone for a while."""
     with ExitStack() as stack:
-        pair = Pair(stack, patience=0.4)
+        pair = Pair(stack, timeout=0.4)
         pair.east.catch_up()
         pair.held.clear()
         assert pair.east.write("book-1", "slow")

@@ -70,7 +70,7 @@ def test_a_machine_that_has_all(fakes: Fakes) -> None:
     assert "MiB free" in found["disk"].detail
 
 
-def test_low_limits_are_told_and_do_not_stop(tmp_path: Path) -> None:
+def test_low_limits_are_reported_and_do_not_stop(tmp_path: Path) -> None:
     """The first cluster starts below kind's inotify limits, so they are a remark with its remedy, no refusal."""
     (tmp_path / "max_user_watches").write_text("8192\n")
     (tmp_path / "max_user_instances").write_text("512\n")
@@ -79,7 +79,7 @@ def test_low_limits_are_told_and_do_not_stop(tmp_path: Path) -> None:
     assert watches.remedy == "sysctl -w fs.inotify.max_user_watches=524288"
 
 
-def test_cgroup_v1_is_told(fakes: Fakes) -> None:
+def test_cgroup_v1_is_reported(fakes: Fakes) -> None:
     """Kubelets since 1.35 refuse cgroup v1 unless told otherwise: a remark names the setting."""
     (fakes.folder / "info").write_text('{"CgroupVersion": "1"}')
     need = next(need for need in preflight.preflight() if need.what == "cgroup version")
@@ -104,7 +104,7 @@ def test_an_engine_without_root_wants_cgroup_v2(info: dict[str, object], cgroup:
     assert all(need.needed for need in found)
 
 
-def test_the_engine_is_the_one_that_kind_was_told(fakes: Fakes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_engine_is_the_one_that_kind_uses(fakes: Fakes, monkeypatch: pytest.MonkeyPatch) -> None:
     """An engine named by kind's own variable is used or reported, never replaced by another."""
     assert Engine.find().name == "docker"
     monkeypatch.setenv("KIND_EXPERIMENTAL_PROVIDER", "podman")
@@ -192,7 +192,7 @@ def test_a_flaky_delete_falls_back_to_the_engine(fakes: Fakes, tmp_path: Path) -
     assert len(fakes.calls("kind delete")) == 2
 
 
-def test_what_cannot_be_removed_is_told(fakes: Fakes, tmp_path: Path) -> None:
+def test_what_cannot_be_removed_is_reported(fakes: Fakes, tmp_path: Path) -> None:
     """Containers that stay are an error with their names and the command; the mark stays for the next try."""
     fakes.switch("flaky")
     fakes.switch("k8sha-east-1.worker")

@@ -64,7 +64,7 @@ def test_an_arbiter_and_mongos_hold_no_data(replying, hello):
     assert not replying(isMaster=HELLO | hello).status().holds_data
 
 
-def test_replica_sets_are_told_apart_by_their_members():
+def test_replica_sets_are_distinguished_by_their_members():
     assert replica_set.identifiers(HELLO) & replica_set.identifiers(HELLO | {"hosts": ["1"]})
     assert not replica_set.identifiers(HELLO) & replica_set.identifiers(HELLO | {"hosts": ["2"]})
     assert not replica_set.identifiers(HELLO | {"hosts": ["localhost:27017"]})

@@ -103,9 +103,9 @@ def test_what_cannot_be_worked_out_is_refused_at_once(tmp_path: Path) -> None:
         "- conditions: {groupResource: pods}\n"
         "- conditions: {groupResource: pods}\n  mergePatches: [{patchData: 'a: ['}]\n"
     )
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as caught:
         rules(text, tmp_path)
-    said = str(told.value)
+    said = str(caught.value)
     assert "strategic merge patch" in said
     assert "groupResource" in said
     assert "operation" in said
@@ -465,9 +465,9 @@ def test_a_hook_that_velero_does_not_tell_of_is_not_passed(
 
 def test_the_first_end_of_a_restore_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Velero may end a restore twice, and then tells of no hook any more."""
-    told = [("Finalizing", 1), ("PartiallyFailed", 1), ("Completed", 0)]
+    caught = [("Finalizing", 1), ("PartiallyFailed", 1), ("Completed", 0)]
     events = [
-        Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}}) for phase, count in told
+        Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}}) for phase, count in caught
     ]
     monkeypatch.setattr(velero_restore, "watch", lambda *_, **__: iter(events))
     made = {"metadata": {"name": "r", "namespace": "velero", "resourceVersion": "1"}}

@@ -227,7 +227,7 @@ def test_a_resource_policy_leaves_the_data_of_a_volume_out(said: Any, conditions
 
 
 @pytest.mark.parametrize(
-    ("template", "told"),
+    ("template", "message"),
     [
         ({"resourcePolicy": {"name": "forbidden"}}, "403"),
         ({"resourcePolicy": {"name": "version: v2"}}, "version"),
@@ -239,9 +239,9 @@ def test_a_resource_policy_leaves_the_data_of_a_volume_out(said: Any, conditions
         (under("- no: mapping"), "not YAML"),
     ],
 )
-def test_an_unreadable_resource_policy_leaves_it_open(said: Any, template: Any, told: str) -> None:
+def test_an_unreadable_resource_policy_leaves_it_open(said: Any, template: Any, message: str) -> None:
     """It may leave out anything, so the schedule is not known to leave out nothing."""
-    assert told in said(template, OBJECTS, {})["schedule s"]
+    assert message in said(template, OBJECTS, {})["schedule s"]
 
 
 @pytest.mark.parametrize("value", ["true", "True", "yes", "1.10", "010", "2026-01-01"])

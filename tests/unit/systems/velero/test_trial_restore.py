@@ -102,7 +102,7 @@ def test_a_restore_brings_none_of_velero_s_own_backups() -> None:
 
 
 @pytest.mark.parametrize(("newest", "queue"), [("backup-queue,backup", True), ("backup", False)])
-def test_a_server_is_told_of_controllers_that_it_has(newest: str, queue: bool, tmp_path: Path) -> None:
+def test_a_server_receives_the_controllers_that_it_has(newest: str, queue: bool, tmp_path: Path) -> None:
     """Velero 1.17 and older have no `backup-queue`, and end at once on a name that they do not know
     (velero, pkg/cmd/server/server.go)."""
     program = tmp_path / "velero"
@@ -224,7 +224,7 @@ def test_services_with_an_address_outside_stay_away(service: dict[str, Any], rea
     assert bool(external_effects.left_out(backup, wanted())) is reached
 
 
-def test_velero_is_told_what_to_leave_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_velero_receives_the_exclusions(monkeypatch: pytest.MonkeyPatch) -> None:
     """What is at work outside, and the kinds that the plan leaves out: neither is restored nor missed."""
     objects = [
         {"apiVersion": "v1", "kind": kind, "metadata": {"name": "o", "namespace": "shop"}}
