@@ -96,7 +96,7 @@ class Trials:
     def verdict(self, check: str, namespace: str) -> tuple[str, str]:
         """Returns the verdict, and all findings as text."""
         findings = self.findings(check, namespace)
-        return str(Judge(findings=findings).conclude()[0]), serving_rig.told(findings)
+        return str(Judge(findings=findings).conclude()[0]), serving_rig.format_findings(findings)
 
     def codes(self, check: str, namespace: str) -> set[str]:
         """Returns the cause codes of the failed findings, and ``inconclusive`` if a finding is that."""

@@ -180,7 +180,7 @@ def verdict(found: list[Finding]) -> str:
     return str(Verdict.NOT_EVALUATED)
 
 
-def told(found: list[Finding]) -> str:
+def format_findings(found: list[Finding]) -> str:
     return "\n".join(f"{f.verdict} {f.subject}: {f.seen} | {f.remedy}" for f in found)
 
 

@@ -21,7 +21,7 @@ from tests import detection
 from tests.integration.commands import Home
 from tests.kind import cilium_rig, kind_clusters
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = {
@@ -80,7 +80,7 @@ def mutated(cluster: Cluster, cilium_name: str, check: str, *, restart_operator:
 
 
 def assert_detected(check: str, judge: Judge, matrix: Matrix) -> None:
-    print(told(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
+    print(format_findings(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
     matrix.put(check, f"network-components/{MUTANTS[check].name}", verdict(judge.findings))
     detection.assert_detected(MUTANTS[check], {check: judge})
     assert [finding for finding in judge.findings if finding.verdict == "inconclusive"] == []

@@ -30,7 +30,7 @@ from pytest_k8sha.systems.cloudnativepg.checks import GROUP, check_backups
 from tests import third_party
 from tests.kind import database_trials, serving_rig, stateful_rig
 from tests.kind.database_trials import CHECKS, Trials, figure
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 API = f"{GROUP}/v1"
@@ -155,7 +155,7 @@ class TestFaults:
         database_leader_loss.lose(trials.cluster, judge, databases, threshold, tmp_path, action=fault)
         for row in judge.tables.get(TABLE, []):
             figure(" | ".join(map(str, row.values())))
-        assert verdict(judge.findings) == "passed", told(judge.findings)
+        assert verdict(judge.findings) == "passed", format_findings(judge.findings)
         assert len(judge.tables[TABLE]) == 1
 
     def test_no_table_is_left(self, trials: Trials) -> None:
@@ -189,8 +189,8 @@ class TestBackups:
             check_backups(cluster, [str(ARCHIVE.name)], judge)
             findings = [finding for finding in judge.findings if finding.subject.endswith(f"/{name}")]
             codes = {f.code if f.verdict is Verdict.FAILED else str(f.verdict) for f in findings}
-            assert codes == expected, told(findings)
-            return told(findings)
+            assert codes == expected, format_findings(findings)
+            return format_findings(findings)
 
         return eventually(reported, what=f"AVL-DBS-004 reports {sorted(expected)}", timeout=300, interval=3)
 

@@ -25,7 +25,7 @@ from tests import detection
 from tests.integration import name_server
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 CHECK = "FLT-NET-003"
@@ -76,7 +76,7 @@ def test_services_that_pods_reach_pass(shop: Shop, matrix: Matrix) -> None:
     """By HTTP, by TCP, and by HTTPS under the cluster's own authorities. Nothing of the look is left."""
     found = shop.judged(GOOD)
     matrix.put(CHECK, "federation-pods/good", verdict(found))
-    assert [f.verdict for f in found] == [Verdict.PASSED] * len(GOOD), told(found)
+    assert [f.verdict for f in found] == [Verdict.PASSED] * len(GOOD), format_findings(found)
     spaces = [one for one in shop.cluster.resource("v1", "Namespace").list() if one["status"]["phase"] == "Active"]
     assert [name for one in spaces if (name := one["metadata"]["name"]).startswith("k8sha-ask")] == []
 
@@ -97,7 +97,7 @@ def test_a_service_that_pods_do_not_reach_fails(name: str, shop: Shop, findings:
     subjects = {f"{one.target.name} from a pod of east" for one in shop.plan(mutant.plan["services"]).services}
     found = [f for f in findings if f.subject in subjects]
     matrix.put(CHECK, f"federation-pods/{name}", verdict(found))
-    assert [f.verdict for f in found] == [Verdict.FAILED] * len(subjects), told(findings)
+    assert [f.verdict for f in found] == [Verdict.FAILED] * len(subjects), format_findings(findings)
     detection.assert_detected(mutant, {CHECK: found})
 
 

@@ -25,7 +25,7 @@ from tests import detection, minio_server
 from tests.integration.commands import Home, kill
 from tests.kind import serving_rig
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 CHECK = "AVL-STO-006"
@@ -146,7 +146,7 @@ def test_the_mutant_fails(mutant: Mutant, kind_cluster: Cluster, image: str, tmp
     with deployed(kind_cluster, mutant, image) as namespace:
         judge = Judge()
         server_loss.lose_servers(kind_cluster, judge, [namespace], 30.0, tmp_path)
-        print(told(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
+        print(format_findings(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
         matrix.put(CHECK, f"minio-servers/{mutant.name}", verdict(judge.findings))
         detection.assert_detected(mutant, {CHECK: judge})
         assert [finding for finding in judge.findings if finding.verdict == "inconclusive"] == []

@@ -205,7 +205,7 @@ class TestClients:
     def test_a_wrong_password_is_inconclusive_and_not_shown(self, mixed: PodDatabase) -> None:
         judge, wrong = Judge(), Login(password_file="/etc/secret/keyfile")
         database_replication.follow(judge, [replace(mixed, login=wrong, only=frozenset({"orders-0"}))])
-        findings = serving_rig.told(judge.findings)
+        findings = serving_rig.format_findings(judge.findings)
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE
         assert "rejected the password of the user admin" in findings
         assert "AnExampleKey" not in findings
@@ -297,7 +297,7 @@ class TestDumpsAndDrills:
     @pytest.mark.parametrize("name", [*GOOD_DUMPS, *BAD_DUMPS])
     def test_only_a_whole_dump_restores(self, restores, name):
         judge = restores[name].result()
-        findings = serving_rig.told(judge.findings)
+        findings = serving_rig.format_findings(judge.findings)
         assert dump_trials.codes(judge) == ({BAD_DUMPS[name][1]} if name in BAD_DUMPS else set()), findings
         if name in GOOD_DUMPS:
             assert re.search(r"all \d+ sampled rows from before the dump were restored", findings), findings

@@ -27,7 +27,7 @@ from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from tests import detection
 from tests.kind import database_trials, dump_trials
 from tests.kind.database_trials import Trials
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 REPLICAS = database_trials.good("mysql-replicas", "replicas")
@@ -162,8 +162,8 @@ def test_a_delayed_replica_is_no_fault(trials: Trials) -> None:
     delay(3600)
     database_replication.follow(judge, [database(trials, REPLICAS)])
     delay(0)
-    assert verdict(judge.findings) == "passed", told(judge.findings)
-    assert "orders-2 is delayed on purpose" in told(judge.findings)
+    assert verdict(judge.findings) == "passed", format_findings(judge.findings)
+    assert "orders-2 is delayed on purpose" in format_findings(judge.findings)
 
 
 def test_the_remedy_for_lost_writes_makes_replication_semi_synchronous(trials: Trials) -> None:
@@ -195,7 +195,7 @@ def test_several_primaries_of_one_group_are_no_split_brain(trials: Trials) -> No
 def test_a_wrong_password_is_inconclusive(setup: Mutant, trials: Trials) -> None:
     judge = Judge(rule="AVL-DBS-001")
     database_replication.follow(judge, [replace(database(trials, setup), login=Login(password_env="DOMAIN"))])
-    text = told(judge.findings)
+    text = format_findings(judge.findings)
     assert verdict(judge.findings) == "inconclusive"
     assert "Access denied for user 'root'@'localhost'" in text
     assert "password_env" in text
@@ -258,7 +258,7 @@ def restores(plans, trials):
 @pytest.mark.parametrize("job", JOBS)
 def test_stored_dump(job, restores):
     codes, judge = JOBS[job][2], restores[job].result()
-    text = told(judge.findings)
+    text = format_findings(judge.findings)
     assert dump_trials.codes(judge) == codes, text
     assert ("all 5625 rows are equal" in text and "all 1 rows are equal" in text) is (not codes), text
     assert "Duplicate entry" not in text

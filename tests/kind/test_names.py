@@ -15,7 +15,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import cluster_dns
 from tests import detection
 from tests.kind.name_servers import set_up
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = {
@@ -48,7 +48,7 @@ def test_a_spread_name_server_passes(kind_cluster: Cluster, worker: str, matrix:
     for check in TRIALS:
         judge = judged(kind_cluster, check)
         matrix.put(check, "serving/good", verdict(judge.findings))
-        assert verdict(judge.findings) == "passed", told(judge.findings)
+        assert verdict(judge.findings) == "passed", format_findings(judge.findings)
 
 
 @pytest.mark.parametrize("name", sorted(MUTANTS))

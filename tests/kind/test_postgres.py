@@ -27,7 +27,7 @@ from tests import detection
 from tests.kind import database_trials, kind_clusters, stateful_rig
 from tests.kind.database_trials import CHECKS, Trials
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.kind.stateful_rig import MUTANTS, assert_detected, leftover_tables
 from tests.matrix import Matrix
 
@@ -133,7 +133,7 @@ class TestFaults:
         """The variable that the plan names holds something else, and neither value appears in the finding."""
         judge = Judge(rule="AVL-DBS-001")
         database_replication.follow(judge, [replace(database(trials, STREAMING), login=Login(password_env="PGDATA"))])
-        text = told(judge.findings)
+        text = format_findings(judge.findings)
         assert verdict(judge.findings) == "inconclusive"
         assert 'password authentication failed for user "postgres"' in text
         assert "/data/server" not in text
@@ -148,7 +148,7 @@ class TestFaults:
             database_replication.follow(judge, [found])
             sql("SELECT pg_wal_replay_resume()")
         assert detection.codes(judge) == ["replication-lag"]
-        assert all(value in told(judge.findings) for value in ("orders-1", "paused"))
+        assert all(value in format_findings(judge.findings) for value in ("orders-1", "paused"))
         assert found.lagging(30) == {}
 
     def test_a_delayed_replica_is_no_fault(self, trials: Trials) -> None:
@@ -158,8 +158,8 @@ class TestFaults:
             sql("SELECT pg_reload_conf()")
         eventually(lambda: database(trials, STREAMING).delayed, what="the delay is in effect", timeout=30)
         database_replication.follow(judge, [database(trials, STREAMING)])
-        assert verdict(judge.findings) == "passed", told(judge.findings)
-        assert "orders-2 is delayed on purpose" in told(judge.findings)
+        assert verdict(judge.findings) == "passed", format_findings(judge.findings)
+        assert "orders-2 is delayed on purpose" in format_findings(judge.findings)
 
 
 class TestMisconfigurations:
@@ -191,5 +191,5 @@ def test_a_database_that_cannot_be_queried_is_not_judged(three_nodes: Cluster, i
         database_replication.follow(judge, [bare])
     finally:
         three_nodes.delete_namespace(space, wait=False)
-    assert told(judge.findings).startswith(f"inconclusive {bare}: {bare}: no member is the leader")
-    assert "its image has no psql" in told(judge.findings)
+    assert format_findings(judge.findings).startswith(f"inconclusive {bare}: {bare}: no member is the leader")
+    assert "its image has no psql" in format_findings(judge.findings)

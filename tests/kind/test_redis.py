@@ -31,7 +31,7 @@ from tests.integration.commands import Home
 from tests.kind import database_trials, dump_trials
 from tests.kind.database_trials import Trials
 from tests.kind.kind_clusters import ROOT, Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 
@@ -177,7 +177,7 @@ def test_no_key_is_left(setup: Mutant, trials: Trials) -> None:
 def test_a_wrong_password_is_inconclusive(setup: Mutant, trials: Trials) -> None:
     judge = Judge(rule="AVL-DBS-001")
     database_replication.follow(judge, [replace(database(trials, setup), login=Login(password_env="PATH"))])
-    text = told(judge.findings)
+    text = format_findings(judge.findings)
     assert verdict(judge.findings) == "inconclusive"
     assert "WRONGPASS" in text
     assert "/usr/bin" not in text
@@ -254,8 +254,8 @@ def restores(plans, trials):
 @pytest.mark.parametrize("job", JOBS)
 def test_stored_dump(job, restores):
     judge = restores[job].result()
-    assert dump_trials.codes(judge) == JOBS[job][1], told(judge.findings)
-    assert ("all 6120 rows are equal" in told(judge.findings)) is (not JOBS[job][1])
+    assert dump_trials.codes(judge) == JOBS[job][1], format_findings(judge.findings)
+    assert ("all 6120 rows are equal" in format_findings(judge.findings)) is (not JOBS[job][1])
 
 
 def test_the_dump_of_a_shard_restores(trials: Trials, server_images: dict[str, str]) -> None:
@@ -267,4 +267,4 @@ def test_the_dump_of_a_shard_restores(trials: Trials, server_images: dict[str, s
     plan = jobs.add(cronjob, "plain", "valkey-cli -h stock-a-0.stock --rdb /dumps/a.rdb", system="stock-a")
     jobs.run(plan)
     judge = jobs.restore(plan)
-    assert (dump_trials.codes(judge), "all 6120 rows are equal" in told(judge.findings)) == (set(), True)
+    assert (dump_trials.codes(judge), "all 6120 rows are equal" in format_findings(judge.findings)) == (set(), True)

@@ -16,7 +16,7 @@ from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 from tests import detection
 from tests.kind import serving_rig, serving_stage
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import MUTANTS, SHOP, told, verdict
+from tests.kind.serving_rig import MUTANTS, SHOP, format_findings, verdict
 from tests.kind.serving_stage import DEMANDS, SETUPS, TRIALS, Stage
 from tests.matrix import Matrix
 
@@ -40,7 +40,7 @@ def test_the_good_set_up_passes(check: str, stage: Stage, matrix: Matrix) -> Non
     """What is as it should be loses nothing that its users may not feel."""
     found = stage.found(check, SETUPS.get(check, f"{SHOP}-serving"))
     matrix.put(check, "serving/good", verdict(found))
-    assert verdict(found) == "passed", told(stage.all_of(check))
+    assert verdict(found) == "passed", format_findings(stage.all_of(check))
 
 
 @pytest.mark.parametrize(("name", "check"), PLACED)
@@ -48,7 +48,7 @@ def test_the_mutant_fails_its_checks(name: str, check: str, stage: Stage, matrix
     """The check that the mutant names fails on it."""
     found = stage.found(check, name)
     matrix.put(check, f"serving/{name}", verdict(found))
-    assert verdict(found) == "failed", told(stage.all_of(check))
+    assert verdict(found) == "failed", format_findings(stage.all_of(check))
 
 
 @pytest.mark.parametrize("name", sorted(m.name for m in MUTANTS.values() if {*m.checks} <= {*TRIALS}))
@@ -70,8 +70,8 @@ def test_a_front_that_was_never_up_is_inconclusive(stage: Stage) -> None:
         pass
     traffic.judge(judge)
     stage.cluster.delete_namespace(space, wait=False)
-    assert verdict(judge.findings) == "inconclusive", told(judge.findings)
-    assert "never up" in told(judge.findings)
+    assert verdict(judge.findings) == "inconclusive", format_findings(judge.findings)
+    assert "never up" in format_findings(judge.findings)
 
 
 @cache

@@ -28,7 +28,7 @@ from tests import detection
 from tests.beside import meanwhile
 from tests.kind import kind_clusters, stateful_rig
 from tests.kind.beside_rig import renamed
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([POSTGRES_SYSTEM.fixtures / "mutants" / "applications"])
@@ -163,7 +163,7 @@ def test_a_good_backup_passes(check: str, vault: Vault, matrix: Matrix) -> None:
     """The job's last run succeeded; a dump that it makes brings every table back, also one that is written to."""
     found = vault.of(check, GOOD)
     matrix.put(check, "applications/good", verdict(found))
-    assert verdict(found) == "passed", told(found)
+    assert verdict(found) == "passed", format_findings(found)
     if check == "RST-APP-001":
         seen = {f.subject.rpartition(" ")[2]: f.seen for f in found if str(f.verdict) == "passed"}
         assert set(seen) == {"public.orders", "public.payments", "public.visits"}
@@ -180,7 +180,7 @@ def test_the_mutant_fails_its_check(mutant: Mutant, vault: Vault, matrix: Matrix
     (check,) = mutant.checks
     found = vault.of(check, mutant)
     matrix.put(check, f"applications/{mutant.name}", verdict(found))
-    assert verdict(found) == "failed", told(found)
+    assert verdict(found) == "failed", format_findings(found)
     detection.assert_detected(mutant, {check: found}, {str(vault.plan(mutant)): "shop/backup"})
 
 
@@ -190,7 +190,7 @@ def test_a_dump_that_is_not_restored_is_weighed(vault: Vault) -> None:
     judge = Judge()
     dumps.restore(judge, vault.cluster, alone)
     seen = [str(f.verdict) for f in judge.findings]
-    assert seen == ["not evaluated", "not evaluated", "failed", "not evaluated"], told(judge.findings)
+    assert seen == ["not evaluated", "not evaluated", "failed", "not evaluated"], format_findings(judge.findings)
     assert "has 0 bytes" in judge.findings[2].seen
 
 

@@ -19,7 +19,7 @@ from pytest_k8sha.suites.restore import volumes
 from tests import detection
 from tests.kind.beside_rig import renamed
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([bundled("fixtures", "mutants", "volumes")])
@@ -59,7 +59,7 @@ def test_an_equal_claim_passes(findings: dict[str, Judge], matrix: Matrix) -> No
     """Files, folders and links with their modes are the same; what the file system keeps for itself does not count."""
     found = findings["good"].findings
     matrix.put("RST-VOL-002", "volumes/good", verdict(found))
-    assert verdict(found) == "passed", told(found)
+    assert verdict(found) == "passed", format_findings(found)
 
 
 @pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: str(mutant.name))
@@ -67,5 +67,5 @@ def test_the_mutant_fails(mutant: Mutant, findings: dict[str, Judge], matrix: Ma
     """An empty volume, another byte, a lost mode: each is seen, and named."""
     found = findings[mutant.name].findings
     matrix.put("RST-VOL-002", f"volumes/{mutant.name}", verdict(found))
-    assert verdict(found) == "failed", told(found)
+    assert verdict(found) == "failed", format_findings(found)
     detection.assert_detected(mutant, {"RST-VOL-002": found})

@@ -27,7 +27,7 @@ from tests import detection
 from tests.integration.commands import Home
 from tests.kind import shared_storage
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 CHECK = "AVL-VOL-003"
@@ -53,7 +53,7 @@ def storage_cluster(engine: Engine, images: Images, folder: Path) -> Iterator[Cl
 def run_trial(cluster: Cluster, classes: list[str], limit: float, folder: Path) -> Judge:
     judge = Judge()
     volume_node_loss.lose_node(cluster, judge, cluster.create_namespace(), classes, limit, folder)
-    print(told(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
+    print(format_findings(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
     return judge
 
 
@@ -78,9 +78,9 @@ def test_a_replicated_volume_comes_back_complete(trial: Judge, matrix: Matrix) -
     """The result names the taint, because Kubernetes alone keeps the volume attached to the lost node."""
     findings = findings_of(trial, GOOD.name)
     matrix.put(CHECK, "storage-classes/good", verdict(findings))
-    assert [str(finding.verdict) for finding in findings] == ["passed"] * 3, told(findings)
-    assert f"tainted the node with {out_of_service.KEY}" in told(findings)
-    assert "0 lost" in told(findings)
+    assert [str(finding.verdict) for finding in findings] == ["passed"] * 3, format_findings(findings)
+    assert f"tainted the node with {out_of_service.KEY}" in format_findings(findings)
+    assert "0 lost" in format_findings(findings)
     (recovery,) = (m for m in trial.measures if m.name == f"StorageClass {GOOD.name}: time until the data is back")
     assert recovery.lo is not None
     assert recovery.lo > volume_node_loss.DETACH_WAIT
@@ -90,7 +90,7 @@ def test_a_replicated_volume_comes_back_complete(trial: Judge, matrix: Matrix) -
 def test_the_mutant_fails(mutant: Mutant, trial: Judge, matrix: Matrix) -> None:
     findings = findings_of(trial, mutant.name)
     matrix.put(CHECK, f"storage-classes/{mutant.name}", verdict(findings))
-    assert verdict(findings) == "failed", told(findings)
+    assert verdict(findings) == "failed", format_findings(findings)
     detection.assert_detected(mutant, {CHECK: findings})
 
 
@@ -123,7 +123,7 @@ def test_a_prepared_volume_is_not_taken(storage_cluster: Cluster, folder: Path) 
     volumes.create({"metadata": {"name": "prepared"}, "spec": {**spec, "storageClassName": GOOD.name}})
     try:
         findings = run_trial(storage_cluster, [GOOD.name], LIMIT, folder).findings
-        assert (verdict(findings), "PersistentVolume prepared" in told(findings)) == ("not evaluated", True)
+        assert (verdict(findings), "PersistentVolume prepared" in format_findings(findings)) == ("not evaluated", True)
         assert "claimRef" not in volumes.get("prepared")["spec"]
     finally:
         volumes.delete("prepared")
@@ -163,5 +163,5 @@ def test_the_drill_of_the_manual(
 def test_a_long_limit_waits_for_the_forced_detach(storage_cluster: Cluster, folder: Path) -> None:
     judge = run_trial(storage_cluster, [GOOD.name], 600.0, folder)
     assert verdict(judge.findings) == "passed"
-    assert "waited for the forced detach" in told(judge.findings)
+    assert "waited for the forced detach" in format_findings(judge.findings)
     assert (judge.measures[0].lo or 0) > 360

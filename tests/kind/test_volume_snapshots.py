@@ -22,7 +22,7 @@ from tests import detection
 from tests.kind import csi_rig
 from tests.kind.beside_rig import renamed
 from tests.kind.kind_clusters import Images
-from tests.kind.serving_rig import told, verdict
+from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([CSI_SNAPSHOTS_SYSTEM.fixtures / "mutants" / "snapshot-trials"])
@@ -58,7 +58,7 @@ def test_a_snapshot_restores(kind_cluster: Cluster, space: str, matrix: Matrix) 
     """Taken, restored beside its source, and equal to it; nothing of the trial is left."""
     found = judged(kind_cluster, space, GOOD).findings
     matrix.put("RST-VOL-003", "snapshot-trials/good", verdict(found))
-    assert verdict(found) == "passed", told(found)
+    assert verdict(found) == "passed", format_findings(found)
     for api, kind in ((volumes.API, "VolumeSnapshot"), ("v1", "PersistentVolumeClaim"), ("v1", "Pod")):
         left = kind_cluster.resource(api, kind)
         eventually(
@@ -74,7 +74,7 @@ def test_the_mutant_fails(mutant: Mutant, kind_cluster: Cluster, space: str, mat
     """The snapshot is ready to use, the new claim is bound, and its files are not there."""
     found = judged(kind_cluster, space, mutant).findings
     matrix.put("RST-VOL-003", f"snapshot-trials/{mutant.name}", verdict(found))
-    assert verdict(found) == "failed", told(found)
+    assert verdict(found) == "failed", format_findings(found)
     detection.assert_detected(mutant, {"RST-VOL-003": found}, {f"{space}/photos-{mutant.name}": "shop/photos"})
 
 
@@ -89,4 +89,4 @@ def test_snapshots_of_a_real_controller_are_judged(kind_cluster: Cluster, space:
     for keep, wanted in ((1, "passed"), (2, "failed")):
         judge, plan = Judge(), VolumePlan(namespace=space, claim="photos-good", keep=keep)
         volumes.snapshots(judge, kind_cluster, [plan], server_time(kind_cluster))
-        assert verdict(judge.findings) == wanted, told(judge.findings)
+        assert verdict(judge.findings) == wanted, format_findings(judge.findings)

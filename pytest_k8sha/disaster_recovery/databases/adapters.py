@@ -8,6 +8,8 @@ from __future__ import annotations
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.disaster_recovery.databases.database import database_ref
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
@@ -39,6 +41,10 @@ class _Adapter:
         return str(self._wrapped)
 
 
+class _DatabaseAdapter(_Adapter):
+    ref = property(database_ref)
+
+
 class _OperatorAdapter(_Adapter):
     def __init__(self, operator: Any, error: type[Exception]) -> None:
         super().__init__(operator)
@@ -51,7 +57,7 @@ class _OperatorAdapter(_Adapter):
         ]
 
 
-class _MemberMapAdapter(_Adapter):
+class _MemberMapAdapter(_DatabaseAdapter):
     """The first `Database` protocol: ``members()`` maps each pod to its container, and there is no name for reports."""
 
     def __init__(self, database: Any, engine: str, error: type[Exception]) -> None:
@@ -85,7 +91,7 @@ class _PlugAdapter(_Adapter):
         return [_SystemAdapter(system) for system in self._wrapped.find(cluster, namespaces)]
 
 
-class _SystemAdapter(_Adapter):
+class _SystemAdapter(_DatabaseAdapter):
     def primaries(self) -> list[str]:
         return [self._wrapped.leader()]
 

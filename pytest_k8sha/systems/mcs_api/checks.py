@@ -59,16 +59,17 @@ class Member:
 
 
 @dataclass(frozen=True)
-class _Import:
-    """The ServiceImport NAMESPACE/NAME in one cluster, or in any if ``cluster`` is empty."""
+class _Subject:
+    """The export or import NAMESPACE/NAME in one cluster, or in any if ``cluster`` is empty."""
 
+    kind: str
     service: str
     cluster: str = ""
 
     @property
     def ref(self) -> ObjectRef:
         namespace, _, name = self.service.partition("/")
-        return ObjectRef("ServiceImport", name, namespace, f"{GROUP}/v1alpha1")
+        return ObjectRef(self.kind, name, namespace, f"{GROUP}/v1alpha1")
 
     def __str__(self) -> str:
         return f"{self.ref} in {self.cluster}" if self.cluster else str(self.ref)
@@ -152,10 +153,10 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
         judge.unsure(ClusterSubject(name), problem)
     for name, member in survey.members.items():
         for service, export in member.exports.items():
-            subject = f"ServiceExport {service} in {name}"
+            subject = _Subject("ServiceExport", service, name)
             conditions = {c["type"]: c for c in (export.get("status") or {}).get("conditions") or []}
             if "Valid" not in conditions:
-                judge.unsure(subject, "no controller has set the condition Valid", about=export)
+                judge.unsure(subject, "no controller has set the condition Valid")
                 continue
             unmet = [c for kind, c in conditions.items() if c["status"] != WANTED.get(kind, c["status"])]
             problems = "; ".join(
@@ -163,15 +164,14 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
                 for c in unmet
             )
             if unmet and all(c["status"] == "Unknown" for c in unmet):
-                judge.unsure(subject, problems, about=export)
+                judge.unsure(subject, problems)
             else:
                 judge.that(
                     not unmet,
                     subject,
                     seen=problems or ", ".join(f"{k} is {c['status']}" for k, c in conditions.items()),
-                    name=subject,
+                    name=str(subject),
                     code="export-condition:" + ",".join(sorted(c["type"] for c in unmet)),
-                    about=export,
                 )
 
 
@@ -197,7 +197,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     limit = plan.propagation.within
     surveys: list[FleetServices] = []
 
-    def current_problems() -> dict[_Import, str]:
+    def current_problems() -> dict[_Subject, str]:
         surveys.append(look(fleet_state, plan))
         return dict(_import_problems(surveys[-1], plan))
 
@@ -216,7 +216,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     }
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
-            subject, listed = _Import(service, name), _listed(service_import)
+            subject, listed = _Subject("ServiceImport", service, name), _listed(service_import)
             unknown = [cluster for cluster in listed if cluster not in cluster_names]
             unread = [cluster for cluster in listed if cluster_names.get(cluster) in survey.unread]
             if subject in problems:
@@ -253,7 +253,7 @@ def _names(survey: FleetServices, plan: Plan) -> Mapping[str, str]:
     return {**unreachable, **{member.id: name for name, member in survey.members.items()}}
 
 
-def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Import, str]]:
+def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subject, str]]:
     """Yields the problems of each import, and the exports that no cluster imports."""
     names = _names(survey, plan)
     exporting: dict[str, set[str]] = {}
@@ -263,7 +263,10 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Impor
                 exporting.setdefault(service, set()).add(member.id)
     imported = {service for member in survey.members.values() for service in member.imports}
     for service in sorted(set(exporting) - imported):
-        yield _Import(service), f"exists in no cluster, although {', '.join(sorted(exporting[service]))} exports it"
+        yield (
+            _Subject("ServiceImport", service),
+            f"exists in no cluster, although {', '.join(sorted(exporting[service]))} exports it",
+        )
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
             listed = _listed(service_import)
@@ -278,7 +281,7 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Impor
             ]
             problems += [f"does not name {c}, which exports it" for c in sorted(unnamed)]
             if problems:
-                yield _Import(service, name), "; ".join(problems)
+                yield _Subject("ServiceImport", service, name), "; ".join(problems)
 
 
 def _is_valid(export: Object) -> bool:

@@ -213,7 +213,7 @@ def test_an_import_names_the_exporting_clusters(listed: list[str], message: str)
             FleetServices(members, {"lost": "did not answer"}), Plan(ids={"lost": "gone"})
         )
     )
-    assert message in wrong.get("ServiceImport a/b in east", "")
+    assert message in {str(key): text for key, text in wrong.items()}.get("ServiceImport a/b in east", "")
     assert bool(wrong) == bool(message)
 
 
@@ -305,9 +305,9 @@ def test_a_cluster_whose_name_in_the_set_is_not_known_may_be_named(monkeypatch: 
 def test_an_export_without_an_import_is_reported() -> None:
     """A valid export without any import serves nobody."""
     found = FleetServices({"east": Member("east", True, {"a/b": export(Valid="True")})})
-    assert dict(multicluster_services._import_problems(found, Plan())) == {
-        "ServiceImport a/b": "exists in no cluster, although east exports it"
-    }
+    [(subject, message)] = multicluster_services._import_problems(found, Plan())
+    assert (str(subject), message) == ("ServiceImport a/b", "exists in no cluster, although east exports it")
+    assert (subject.ref.kind, subject.ref.namespace, subject.ref.name) == ("ServiceImport", "a", "b")
 
 
 @pytest.mark.parametrize(
