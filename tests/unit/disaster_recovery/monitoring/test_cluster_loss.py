@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.monitoring.cluster_loss import Alert, LossRecord, Poll
 from pytest_k8sha.disaster_recovery.monitoring.plan import MonitoredCluster, Objectives
@@ -38,7 +39,7 @@ GOOD = LossRecord(
 
 def judged(record: LossRecord) -> Judge:
     judge = Judge()
-    judge_loss(judge, "cluster east", record, Objectives(fires=60, ends=60))
+    judge_loss(judge, ClusterSubject("east"), record, Objectives(fires=60, ends=60))
     return judge
 
 
