@@ -34,16 +34,16 @@ class RuleResult(Finding, metaclass=_AnyFinding):
         name: str = "",
         cause: str = "",
         code: str = "",
-        **more: Any,
+        **details: Any,
     ) -> None:
-        verdict = more.pop("verdict", Verdict.NOT_EVALUATED)  # `dataclasses.replace` passes the fields of `Finding`
+        verdict = details.pop("verdict", Verdict.NOT_EVALUATED)  # `dataclasses.replace` passes the fields of `Finding`
         if ok is not None:
             verdict = Verdict.PASSED if ok else Verdict.FAILED
         elif open:
             verdict = Verdict.INCONCLUSIVE
         if field:
-            more["location"] = Location(field)
-        super().__init__(subject, verdict, seen, rule, remedy, name, cause, code=code, **more)
+            details["location"] = Location(field)
+        super().__init__(subject, verdict, seen, rule, remedy, name, cause, code=code, **details)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Finding) and _compared(self) == _compared(other)

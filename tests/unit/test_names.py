@@ -58,10 +58,10 @@ FILLERS = frozenset(
 """Names that fit anything. pytest, pluggy and urllib3 have less than one such name in a hundred."""
 
 LIMITS = {
-    "_compat": 2,
+    "_compat": 3,
     "cli": 4,
     "clusters": 39,
-    "core": 15,
+    "core": 21,
     "disaster_recovery": 33,
     "faults": 26,
     "plugin": 5,

@@ -6,6 +6,7 @@ import pytest_k8sha
 
 PUBLIC = [
     "Cluster",
+    "Finding",
     "Fleet",
     "Impact",
     "Inconclusive",
