@@ -37,6 +37,7 @@ MEMBERS = {
     "systems.haproxy.example.settings": {"Settings.patience": ":timeout"},
     "systems.haproxy.arbiter": {"Arbiter.hear": "record_health", "Arbiter.heir": "next_leader"},
     "systems.postgres.database": {"Postgres.led": "await_leader", "Postgres.way_back": "drop_tables_undo"},
+    "suites.tenancy.fairness": {"Sample.told": "is_conclusive"},
     "rules.tenancy.access": {"Pair.everybodys": "granted_to_everybody"},
     "rules.tenancy.network.connectivity_matrix": {"Table.saw": "result_of"},
     "rules.tenancy.network.tenant_connections": {"TenantConnections.__init__": ":tenant_connections"},

@@ -664,7 +664,11 @@ NAMES = {
         "SIMULATED": "_compat.constants:SIMULATED",
     },
     "rules.tenancy.diagnostics": {"OBJECTS": "rules.tenancy.object_reader:OBJECTS"},
-    "rules.tenancy.escape_pods": {"started": "clusters.kube.objects:has_started"},
+    "rules.tenancy.escape_pods": {"PATIENCE": "REQUEST_TIMEOUT", "started": "clusters.kube.objects:has_started"},
+    "rules.tenancy.fixes.pod_specs": {
+        "LISTED": "rules.tenancy.messages:LISTED",
+        "listed": "rules.tenancy.messages:listed",
+    },
     "rules.tenancy.grants": {"RULES": "MAX_RULES", "SUBJECTS": "MAX_FINDINGS", "spell": "format_rule"},
     "rules.tenancy.impersonation": {
         "PATIENCE": "RETRY_TIMEOUT",
@@ -692,6 +696,7 @@ NAMES = {
     },
     "rules.tenancy.network.cases": {"Field": "PolicyTestBed"},
     "rules.tenancy.network.connectivity_matrix": {"Seen": "ProbeResult", "owing": "enforcing_nodes"},
+    "rules.tenancy.network.convergence": {"patience_after": "probe_timeout_after"},
     "rules.tenancy.network.dial": {"Eyes": "ConnectivityProber", "PATIENCE": "PROBE_TIMEOUT", "sort": "classify"},
     "rules.tenancy.network.evaluate": {
         "blanket": "blanket_kind",

@@ -103,8 +103,11 @@ PARAMETERS = {
     "running,serving(wanted=manifests)",
     "rules.tenancy.leftovers": "refers_to(words=identifiers)",
     "rules.tenancy.network.admin": "EgressPeer.holds,Subject.holds(place=endpoint)",
+    "rules.tenancy.network.agnhost": "Agent.batch(patience=timeout)",
     "rules.tenancy.network.connectivity_matrix": "holds(wanted=expected) Table.add(seen=observations)",
-    "rules.tenancy.network.convergence": "patience_after(seen=observations)",
+    "rules.tenancy.network.convergence": "probe_timeout_after(seen=observations) "
+    "settle,stopwatch(patience=probe_timeout)",
+    "rules.tenancy.network.dial": "ConnectivityProber.look(patience=timeout)",
     "rules.tenancy.network.evaluate": "host_of,is_peer,is_subject_to_policies,node_of,selects(place=endpoint)",
     "rules.tenancy.network.survey": "Rules.promises(ways=connections) Survey.tenant(place=endpoint) "
     "clear(found=survey)",

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Details
     from pytest_k8sha.rules.judge import Judge
 
 RBAC = "RBAC"
@@ -70,7 +71,7 @@ class Denial:
         return f"{self.by} {self.name}".rstrip()
 
 
-def attribute(error: RequestError | None) -> Denial | None:
+def attribute(error: Exception | None) -> Denial | None:
     """Returns who denied the request; None for other errors, and for an unknown authoriser or plugin.
 
     Authorisers and most admission plugins answer 403 Forbidden. A ValidatingAdmissionPolicy chooses among
@@ -102,7 +103,7 @@ def attribute_message(message: str) -> Denial | None:
     return attribute(ApiError(403, method="POST", path="", reason="Forbidden", message=message))
 
 
-def judge_denial(judge: Judge, subject: object, error: RequestError, by: tuple[str, ...]) -> None:
+def judge_denial(judge: Judge, subject: object, error: Exception, by: tuple[str, ...]) -> None:
     """Passes the subject if one of ``by`` denied the request. Any other error is inconclusive."""
     denial = attribute(error)
     if denial and denial.by in by:
@@ -123,33 +124,32 @@ def expect_denied(
     remedy: str = "",
     name: str = "",
     code: str = "",
+    about: object = None,
+    related: Sequence[object] = (),
 ) -> Iterator[None]:
     """The request in the block must be denied by ``by`` (one of several, in a tuple), and by the object ``naming``.
 
     After such a denial the subject passes. After a success it fails, with ``allowed`` (or its return value) as the
     observation. Any other error, such as a 404, a 500, a time-out or a denial by another plugin, is
-    inconclusive, since it says nothing about ``by``. ``name`` and ``code`` are as for `Judge.bad`.
+    inconclusive, since it says nothing about ``by``. ``name``, ``code``, ``about`` and ``related`` are as for
+    `Judge.bad`.
     """
     deniers = (by,) if isinstance(by, str) else by
+    objects: Details = {"about": about, "related": related}
     try:
         yield
-    except ApiError as error:
+    except (RequestError, EnvironmentFailure) as error:  # the latter: the login failed, and nothing was sent
         denial = attribute(error)
         if denial and denial.by in deniers and naming in denial.name:
-            judge.ok(subject, f"denied by {denial}")
+            judge.ok(subject, f"denied by {denial}", **objects)
         elif denial:
-            judge.unsure(subject, f"denied by {denial}, not by {' or '.join(deniers)} {naming}: {denial.message}")
+            reason = f"denied by {denial}, not by {' or '.join(deniers)} {naming}: {denial.message}"
+            judge.unsure(subject, reason, **objects)
         else:
-            judge.unsure(subject, f"an error is not a denial: {error}")
-    except (RequestError, EnvironmentFailure) as error:  # the latter: the login failed, and nothing was sent
-        judge.unsure(subject, f"an error is not a denial: {error}")
+            judge.unsure(subject, f"an error is not a denial: {error}", **objects)
     else:
         observation = allowed if isinstance(allowed, str) else allowed()
+        observation = observation or f"the request succeeded; {' or '.join(deniers)} should have denied it"
         judge.bad(
-            subject,
-            seen=observation or f"the request succeeded; {' or '.join(deniers)} should have denied it",
-            rule=rule,
-            remedy=remedy,
-            name=name,
-            code=code,
+            subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code, about=about, related=related
         )

@@ -137,11 +137,11 @@ def test_diagnostics_name_the_binding_that_allows_a_request(
     leaky.developer.may("get", resource="secrets")
     people = list(leaky.personas.values())
     found = diagnostics.collect(east, leaky.namespaces, findings=findings, personas=people).data
-    told = "\n".join(found["who allowed this"])
-    assert f"RoleBinding tenant-viewers/{leaky.namespace}: created 20" in told
-    assert "written by pytest-k8sha" in told
-    assert "[get list watch] on [*]" in told
-    assert ", which allows it" in told
+    section = "\n".join(found["who allowed this"])
+    assert f"RoleBinding tenant-viewers/{leaky.namespace}: created 20" in section
+    assert "written by pytest-k8sha" in section
+    assert "[get list watch] on [*]" in section
+    assert ", which allows it" in section
     developer = Judge()
     escalation.judge_nodes(developer, east, [leaky])
     findings = [f for f in developer.findings if f.verdict is Verdict.FAILED]
@@ -164,9 +164,9 @@ def test_a_server_that_hangs_is_not_waited_for(east: Cluster, leaky: Tenant) -> 
         faults.thaw("kube-apiserver")
     assert spent < TIMEOUT / 2, "one request alone would have waited longer"
     assert list(found.data) == ["left out"]
-    told = "\n".join(found.data["left out"])
-    assert f"namespace {leaky.namespace}" in told
-    assert "nodes" in told
+    section = "\n".join(found.data["left out"])
+    assert f"namespace {leaky.namespace}" in section
+    assert "nodes" in section
     eventually(lambda: east.client.get("/readyz"), what="the server answers again", timeout=60)
 
 
@@ -177,7 +177,7 @@ LEAKS = {
 
 
 @pytest.mark.parametrize("leak", LEAKS)
-def test_each_leak_of_the_handbook_is_told_in_words(leak: str, east: Cluster, leaky: Tenant) -> None:
+def test_each_leak_of_the_handbook_is_reported_in_words(leak: str, east: Cluster, leaky: Tenant) -> None:
     """One finding names who, what and by which binding, for each leak of the handbook's roles."""
     judged, *words = LEAKS[leak]
     judge = Judge()
@@ -224,12 +224,12 @@ def test_one_open_neighbour_among_many_is_seen(east: Cluster, leaky: Tenant) -> 
     for kind in ("ClusterRoleBinding", "ClusterRole"):
         east.resource(f"{RBAC}/v1", kind).delete(f"{leaky.name}-by-name")
 
-    def told(judge: Judge, words: str) -> set[str]:
+    def namespaces_with(judge: Judge, words: str) -> set[str]:
         failed = [f.subject for f in judge.findings if f.verdict is Verdict.FAILED and words in f.subject]
         return {space for space in spaces for subject in failed if space in subject}
 
-    assert told(lists, "list the pods in") == {spaces[2]}
-    assert told(names, "whether there is a namespace") == {spaces[2], spaces[3]}
+    assert namespaces_with(lists, "list the pods in") == {spaces[2]}
+    assert namespaces_with(names, "whether there is a namespace") == {spaces[2], spaces[3]}
     developer = [f for f in names.findings if str(leaky.developer) in f.subject]
     assert len(developer) == 3, "two neighbours are alike"
 

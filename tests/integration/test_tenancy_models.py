@@ -88,7 +88,7 @@ def tenants_of(cluster: Cluster, **order: Any) -> list[Tenant]:
         return list(pool.map(lambda one: MODELS.create(cluster, one), orders))
 
 
-def told(judge: Judge) -> str:
+def messages_of(judge: Judge) -> str:
     return "\n".join(f"{f.subject} {f.seen} {f.remedy}" for f in judge.findings if f.verdict is Verdict.FAILED)
 
 

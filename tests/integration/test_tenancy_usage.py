@@ -52,14 +52,14 @@ def test_usage_and_cost_of_a_tenant(local_cluster: KeptCluster, tenant: Tenant, 
     (tmp_path / "prices.yaml").write_text("hours: 100\nprices: {cpu: 0.05, memory: 0.01}\n")
     asked = ["tenants", "usage", "--fleet", str(tmp_path / "fleet.yaml"), "--prices", str(tmp_path / "prices.yaml")]
 
-    def told(*more: str) -> tuple[int, Any]:
+    def run_usage(*more: str) -> tuple[int, Any]:
         result = CliRunner().invoke(app, [*asked, "--json", *more], env=local_cluster.env)
         return result.exit_code, json.loads(result.stdout)
 
     def counted(answer: tuple[int, Any]) -> bool:
         return any(row["resource"] == "pods" and row["used"] == "2" for row in answer[1]["quotas"])
 
-    code, data = eventually(told, what="the quota is counted", timeout=60, accept=counted)
+    code, data = eventually(run_usage, what="the quota is counted", timeout=60, accept=counted)
     states = {(row["quota"], row["resource"]): (row["percent"], row["state"]) for row in data["quotas"]}
     assert states["compute", "requests.cpu"] == (95.0, "full")
     assert code == 1
@@ -69,12 +69,12 @@ def test_usage_and_cost_of_a_tenant(local_cluster: KeptCluster, tenant: Tenant, 
         "storage": 0.0,
         "load balancers": 0.0,
     }
-    code, data = told("--warn", "95", "--full", "96")
+    code, data = run_usage("--warn", "95", "--full", "96")
     assert code == 0
     assert {row["state"] for row in data["quotas"]} == {"ok", "warning"}
 
 
-def test_what_cannot_be_told(local_cluster: KeptCluster, tmp_path: Path) -> None:
+def test_what_cannot_be_reported(local_cluster: KeptCluster, tmp_path: Path) -> None:
     """A price file with mistakes, and a cluster that would have to be made: exit code 2, in words."""
     (tmp_path / "prices.yaml").write_text("prices: {cpu: -1}\n")
     bad = CliRunner().invoke(

@@ -234,6 +234,6 @@ def _restart(cluster: Cluster, engine: Engine, node: str) -> None:
     )
 
 
-def told(findings: list[Any]) -> str:
+def messages_of(findings: list[Any]) -> str:
     """Findings as text."""
     return "\n".join(json.dumps(finding.as_dict()) for finding in findings)

@@ -120,8 +120,8 @@ def test_the_check_passes_on_good_tenants(
     verdict, reason = judge.conclude(error)
     matrix.put(check, "escapes/good", str(verdict))
     open_ = [f for f in judge.findings if f.verdict is not Verdict.PASSED]
-    assert verdict is Verdict.PASSED, f"{reason}\n{escape_tenants.told(open_)}"
-    spoken = escape_tenants.told(judge.findings) + str(judge.tables) + reason
+    assert verdict is Verdict.PASSED, f"{reason}\n{escape_tenants.messages_of(open_)}"
+    spoken = escape_tenants.messages_of(judge.findings) + str(judge.tables) + reason
     assert [secret for secret in kind_cluster.run.secrets if secret and secret in spoken] == []
 
 
@@ -200,7 +200,7 @@ def test_the_mutant_fails_its_checks(
     for check, judge in outcome.judges.items():
         matrix.put(check, name, str(judge.conclude()[0]))
     findings = [f for judge in outcome.judges.values() for f in judge.findings]
-    assert outcome.survived == {}, escape_tenants.told(findings)[:6000]
+    assert outcome.survived == {}, escape_tenants.messages_of(findings)[:6000]
     detection.assert_detected(mutant, outcome.judges, {outcome.tenant: "${tenant}"})
 
 

@@ -164,7 +164,7 @@ def setups(
     return Setups(in_a_cloud, tmp_path_factory.mktemp("setups"), matrix, together)
 
 
-def told(judge: Judge) -> str:
+def messages_of(judge: Judge) -> str:
     return "\n".join(f"{f.verdict} {f.subject}: {f.seen}" for f in judge.findings if f.verdict is not Verdict.PASSED)
 
 
@@ -193,7 +193,7 @@ def _label(cluster: Cluster, node: str, value: str | None) -> None:
 def test_good_tenants_pass(setups: Setups) -> None:
     """Every check of the network passes on two good tenants, with the pods of both on both nodes."""
     judges = setups.judges("network/good")
-    verdicts = {check: (judge.conclude()[0], told(judge)) for check, judge in judges.items()}
+    verdicts = {check: (judge.conclude()[0], messages_of(judge)) for check, judge in judges.items()}
     wrong = {check: text for check, (verdict, text) in verdicts.items() if verdict is not Verdict.PASSED}
     assert wrong == {}, "\n\n".join(f"{check}:\n{text}" for check, text in wrong.items())
     rows = judges["TEN-NET-010"].tables["truth table"]
@@ -230,7 +230,7 @@ def test_the_metadata_service_is_there_and_out_of_reach(setups: Setups) -> None:
     assert {subject.removesuffix(f" → {METADATA}") for subject in found} <= sources
 
 
-def test_whose_names_resolve_is_told(setups: Setups) -> None:
+def test_whose_names_resolve_is_reported(setups: Setups) -> None:
     """The cluster's name server answers everybody: each tenant's pods get the other's names, and the record says so."""
     rows = setups.judges("network/good")["TEN-NET-005"].tables["names of other tenants' services"]
     assert len({row["pod"] for row in rows}) >= 4
@@ -256,7 +256,7 @@ def test_the_mutant_fails_its_checks(name: str, setups: Setups, images: Images) 
         pytest.skip("needs a network whose agents can be told not to enforce, as the rig's")
     judges = setups.judges(name)
     survived = {c: j.conclude() for c, j in judges.items() if j.conclude()[0] is not Verdict.FAILED}
-    assert survived == {}, "\n".join(told(judges[check]) for check in survived)
+    assert survived == {}, "\n".join(messages_of(judges[check]) for check in survived)
     detection.assert_detected(mutant, judges, {nodes(setups.cluster)[-1]: "${node}"})
 
 

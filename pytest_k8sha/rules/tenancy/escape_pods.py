@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     Manifest = dict[str, Any]
 
-PATIENCE = 10.0
+REQUEST_TIMEOUT = 10.0
 """The timeout in seconds for one request to a pod's server."""
 
 PORT = 8080
@@ -120,7 +120,7 @@ def serving(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[list[Ma
 
 def _await_answer(cluster: Cluster, pod: Manifest) -> None:
     def problem() -> str:
-        (lane,) = agent(cluster, pod).batch(["/hostname"], PATIENCE)
+        (lane,) = agent(cluster, pod).batch(["/hostname"], REQUEST_TIMEOUT)
         return "" if lane.status == 200 else lane.problem or f"HTTP status {lane.status}"
 
     try:

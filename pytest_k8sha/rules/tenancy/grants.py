@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.guard import escape
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.default_permissions import WithDistributions
@@ -51,16 +52,40 @@ _OWN = "of Kubernetes itself"
 """The marker that `explain` adds to a rule of a default role, such as `edit`."""
 
 
-def granted_by(reason: str) -> tuple[str, str, str] | None:
-    """Returns the namespace and name of the binding in a reason, and its subject as ``User NAME`` or ``Group NAME``."""
+def objects_in(reason: str) -> tuple[ObjectRef, ...]:
+    """Returns the binding in a reason of the authorizer and its subject, as the related objects of a finding. Empty if
+    RBAC did not allow the request."""
     grant = _REASON.search(reason)
     if not grant:
-        return None
-    name, _, namespace = grant["name"].partition("/") if grant["binding"] == "RoleBinding" else (grant["name"], "", "")
+        return ()
+    name, _, namespace = grant["name"].partition("/")  # the name of a binding has no slash
+    binding = ObjectRef(grant["binding"], name, namespace, _API)
     if grant["subject"] != "ServiceAccount":
-        return namespace, name, f"{grant['subject']} {grant['who']}"
+        return binding, ObjectRef.for_name(grant["who"], grant["subject"])
     account, _, home = grant["who"].partition("/")
-    return namespace, name, f"User system:serviceaccount:{home}:{account}"
+    return binding, ObjectRef("ServiceAccount", account, home)
+
+
+def grant_of(finding: Finding) -> tuple[ObjectRef, ...]:
+    """Returns the binding that allowed the request of a finding, and its subject. Empty if the finding has none."""
+    if finding.object is None:  # a user's check can only quote the reason
+        return objects_in(finding.seen)
+    bindings = [ref for ref in finding.related if ref.kind in {"RoleBinding", "ClusterRoleBinding"}]
+    subjects = [ref for ref in finding.related if ref.kind in {"User", "Group", "ServiceAccount"}]
+    return (bindings[0], subjects[-1]) if bindings and subjects else ()
+
+
+def authorizer_name(subject: ObjectRef) -> str:
+    """Returns the subject of a binding as ``User NAME`` or ``Group NAME``."""
+    if subject.kind == "ServiceAccount":
+        return f"User system:serviceaccount:{subject.namespace}:{subject.name}"
+    return str(subject)
+
+
+def granted_by(reason: str) -> tuple[str, str, str] | None:
+    """Returns the namespace and name of the binding in a reason, and the `authorizer_name` of its subject."""
+    grant = objects_in(reason)
+    return (grant[0].namespace, grant[0].name, authorizer_name(grant[1])) if grant else None
 
 
 def responsible(binding_namespace: str, home: str) -> str:
@@ -184,31 +209,38 @@ def tell(reader: Reader, findings: Iterable[Finding], personas: Iterable[Persona
     involved, to show what the findings omit."""
     reader.at = SECTION
     listed = list(findings)
-    grants: dict[str, tuple[re.Match[str], Finding]] = {}
+    grants: dict[tuple[ObjectRef, ...], Finding] = {}
     for finding in listed:
-        for grant in _REASON.finditer(finding.seen):
-            grants.setdefault(grant[0], (grant, finding))
-    for grant, finding in list(grants.values())[:MAX_FINDINGS]:
-        _report_binding(reader, grant, finding)
+        if grant := grant_of(finding):
+            grants.setdefault(grant, finding)
+    for (binding, subject), finding in list(grants.items())[:MAX_FINDINGS]:
+        _report_binding(reader, binding, subject, finding)
     if len(grants) > MAX_FINDINGS:
         reader.missing.append(f"{SECTION}: {len(grants) - MAX_FINDINGS} more grants")
-    affected = [p for p in personas if any(str(p) in f.subject or p.user in f.subject for f in listed)]
+    affected = [persona for persona in personas if any(_involves(finding, persona) for finding in listed)]
     if affected:
         _report_personas(reader, affected[:MAX_FINDINGS])
 
 
-def _report_binding(reader: Reader, grant: re.Match[str], finding: Finding) -> None:
-    name, _, namespace = grant["name"].partition("/")
-    subject = finding.subject if len(finding.subject) <= 160 else finding.subject[:159] + "…"
-    reader.tell(SECTION, f"{subject} — {grant['subject']} {grant['who']} by {grant['binding']} {grant['name']}")
+def _involves(finding: Finding, persona: Persona) -> bool:
+    if finding.object is None:  # a user's check can only name the persona in its subject
+        return persona.user in finding.subject
+    return not {persona.ref, ObjectRef.for_name(persona.user, "User")}.isdisjoint((finding.object, *finding.related))
+
+
+def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding: Finding) -> None:
+    title = finding.subject if len(finding.subject) <= 160 else finding.subject[:159] + "…"
+    name, grantee = (f"{each.kind} {each.name}/{each.namespace}".removesuffix("/") for each in (ref, subject))
+    reader.tell(SECTION, f"{title} — {grantee} by {name}")
     try:
-        binding = reader.get(_path(grant["binding"], name, namespace))
-        role = reader.get(_path(grant["role"], grant["rolename"], namespace))
+        binding = reader.get(_path(ref.kind, ref.name, ref.namespace))
+        role_ref = binding["roleRef"]
+        role = reader.get(_path(role_ref["kind"], role_ref["name"], ref.namespace))
     except K8shaError as error:
-        reader.missing.append(f"{SECTION}: {grant['binding']} {grant['name']}: {error}")
+        reader.missing.append(f"{SECTION}: {name}: {error}")
         return
-    reader.tell(SECTION, f"· {grant['binding']} {grant['name']}: {_origin(binding)}", notable=True)
-    reader.tell(SECTION, f"· {grant['role']} {grant['rolename']}: {_origin(role)}")
+    reader.tell(SECTION, f"· {name}: {_origin(binding)}", notable=True)
+    reader.tell(SECTION, f"· {role_ref['kind']} {role_ref['name']}: {_origin(role)}")
     for rule in (role.get("rules") or [])[:MAX_RULES]:
         formatted = format_rule(rule)
         mark = ", which allows it" if formatted in finding.seen else ""

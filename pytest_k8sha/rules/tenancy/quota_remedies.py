@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.workloads.limit_ranges import container_defaults
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
 
@@ -64,10 +65,10 @@ class QuotaRemedies:
         fields = [self._default_limit(name) for part, name in missing if part == "limits"]
         # Without a default request, each container would request the default limit.
         fields += [f"a small defaultRequest.{name}" for name in dict.fromkeys(name for _, name in missing)]
+        examples = f", such as the replacements of {listed(sorted(refused), LISTED)}" if refused else ""
         return (
-            f"the quota will refuse new pods without {' or '.join(map('.'.join, missing))}"
-            f"{f', such as the replacements of {_listed(refused)}' if refused else ''}: first create a LimitRange of "
-            f"type Container with {' and '.join(fields)}; then {add}"
+            f"the quota will refuse new pods without {' or '.join(map('.'.join, missing))}{examples}: first create a "
+            f"LimitRange of type Container with {' and '.join(fields)}; then {add}"
         )
 
     def add_priority_quota(self, name: str) -> str:
@@ -77,8 +78,8 @@ class QuotaRemedies:
         if not users:
             return f"{add}, with pods: 0 unless the tenant needs the class"
         return (
-            f"the class is used by {_listed(users)}: first move those workloads to another class, or leave room for "
-            f"them in the quota; then {add}"
+            f"the class is used by {listed(sorted(users), LISTED)}: first move those workloads to another class, "
+            f"or leave room for them in the quota; then {add}"
         )
 
     def set_defaults(self, name: str) -> str:
@@ -125,8 +126,3 @@ class QuotaRemedies:
 def _lacks(resources: Mapping[str, Any], part: str, name: str) -> bool:
     """A request defaults to the container's limit."""
     return not any(name in (resources.get(key) or {}) for key in (part, "limits"))
-
-
-def _listed(pods: Iterable[str]) -> str:
-    names = sorted(set(pods))
-    return ", ".join(names[:LISTED]) + (f" and {len(names) - LISTED} more" if len(names) > LISTED else "")

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.access import READING, Pair
 from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, WithDistributions
 from pytest_k8sha.rules.tenancy.grants import DEFAULT_BINDINGS, format_rule
-from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED, subject_name
+from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED, subject_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -162,9 +163,13 @@ def namespace_of(binding: Object) -> str:
     return "" if binding.get("kind") == "ClusterRoleBinding" else str(binding["metadata"].get("namespace") or "")
 
 
+def binding_ref(binding: Object) -> ObjectRef:
+    namespace = namespace_of(binding)
+    return ObjectRef("RoleBinding" if namespace else "ClusterRoleBinding", name_of(binding), namespace, API_VERSION)
+
+
 def binding_name(binding: Object) -> str:
-    namespace, name = namespace_of(binding), name_of(binding)
-    return f"RoleBinding {namespace}/{name}" if namespace else f"ClusterRoleBinding {name}"
+    return str(binding_ref(binding))
 
 
 def subjects_of(binding: Object) -> list[str]:

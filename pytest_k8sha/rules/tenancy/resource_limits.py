@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.quota_scopes import ORDINARY, Scope, scopes_of, uncounted
@@ -97,16 +98,18 @@ def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | N
         bounding = [q for q in quotas if names & q.hard.keys()]
         uncounted_pods = unbounded(bounding, resource)
         by = f"by quota {', '.join(q.name for q in bounding)}"
-        of_pods = uncounted_pods and resource not in {"persistentvolumeclaims", "requests.storage"}
-        partly = (
-            f"bounded only within a scope, {by}: not for {uncounted_pods[0] if of_pods else 'every claim'}"
-            if uncounted_pods
-            else ""
-        )
+        if not bounding:
+            observation = "no quota bounds it"
+        elif uncounted_pods:
+            missed = "every claim" if resource in {"persistentvolumeclaims", "requests.storage"} else uncounted_pods[0]
+            observation = f"bounded only within a scope, {by}: not for {missed}"
+        else:
+            observation = f"bounded {by}"
         yield Finding.that(
             bool(bounding) and not uncounted_pods,
             f"{namespace}: {resource}",
-            (partly or f"bounded {by}") if bounding else "no quota bounds it",
+            observation,
+            about=ObjectRef.for_namespace(namespace),
             remedy=(remedies or QuotaRemedies()).add_quota(resource),
             name=f"Namespace {namespace}",
             code=f"missing-quota:{resource}",

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.rules.tenancy import mapping, proposal
+from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.models.existing import ExistingModel, ExistingOptions
 
 if TYPE_CHECKING:
@@ -75,6 +76,6 @@ def notes(cluster: Cluster, orders: Sequence[TenantOrder]) -> list[str]:
     missed = [name for name in missed if name not in named]
     if not missed:
         return []
-    names = ", ".join(missed[:SHOWN]) + (f" and {len(missed) - SHOWN} more" if len(missed) > SHOWN else "")
+    names = listed(missed, SHOWN)
     text = f"cluster {cluster.name}: no tenant of {used} has the namespaces {names}, so the tenancy checks skip them"
     return [f"{text}; `k8sha tenants find --mapping FILE` shows where they belong"]

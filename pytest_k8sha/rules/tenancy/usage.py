@@ -46,7 +46,9 @@ class Thresholds:
 
     def state(self, share: Fraction) -> str:
         """``ok``, ``warning`` or ``full``."""
-        return "full" if share >= self.full else "warning" if share >= self.warn else "ok"
+        if share >= self.full:
+            return "full"
+        return "warning" if share >= self.warn else "ok"
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
+from pytest_k8sha.core.errors import EnvironmentFailure, RequestError
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import RBAC, attribute
@@ -27,6 +27,7 @@ from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.namespace_owners import confining_webhook
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import controls, public_bindings
 from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
@@ -208,6 +209,7 @@ def _scan(
 
 
 def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[str]) -> None:
+    judge = about_persona(judge, persona_scan.persona, spaces)
     subject = f"{persona_scan.persona} {format_namespaces(spaces)}"
     name = f"{persona_scan.persona} {scope_of(spaces)}"
     allowed = persona_scan.reasons(lambda pair: pair.tolerable)
@@ -227,6 +229,7 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
             name=name,
             code=f"access-allowed:{permissions_code(pairs, most=len(pairs))}",
             namespace=grants.namespace_for(persona_scan.persona, reason),
+            related=grants.objects_in(reason),
         )
     if persona_scan.problems:
         judge.unsure(
@@ -260,8 +263,8 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
         verbs = ("get", "list", "watch", *DRY)
         for persona in tenant.personas.values():
             if persona.impersonated:
-                judge.skip(
-                    str(persona),
+                about_persona(judge, persona).skip(
+                    persona,
                     "the administrator impersonates them with the same groups as in the review, so the "
                     "authenticator is not tested. Provide a kubeconfig for this user",
                 )
@@ -277,18 +280,20 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     allowed_count = 0
     for (persona, namespace, verb), (reviewed, reason, outcome) in zip(questions, answers, strict=True):
         subject = f"{persona}: {verb} configmaps in {namespace}"
+        scoped = about_persona(judge, persona, [namespace])
         allowed_count += outcome == "allowed"
         if outcome not in {"allowed", "denied"}:
-            judge.unsure(subject, f"the review says {reviewed}, but the request failed: {outcome}")
+            scoped.unsure(subject, f"the review says {reviewed}, but the request failed: {outcome}")
         elif reviewed == outcome:
-            judge.ok(subject, f"{outcome}, as the review says")
+            scoped.ok(subject, f"{outcome}, as the review says")
         else:
             explanation = f" ({reason})" if reason else ""
-            judge.bad(
+            scoped.bad(
                 subject,
                 seen=f"the review says {reviewed}{explanation}, and the request was {outcome}",
                 code=f"review-mismatch:{outcome}",
                 namespace=persona.home,
+                related=grants.objects_in(reason),
             )
     judge.control(allowed_count > 0, "at least one request in a tenant's own namespace is allowed")
 
@@ -306,12 +311,11 @@ def _compare(persona: Persona, verb: str, canary: dict[str, Any]) -> tuple[str, 
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": new_metadata}
     try:
         persona.request(verb, body, **query)
-    except ApiError as error:
-        denial = attribute(error)
-        # A denial at admission, such as by a quota, shows that the authorizer allowed the request.
-        outcome = "denied" if denial and denial.by == RBAC else "allowed" if denial else str(error)
     except (RequestError, EnvironmentFailure) as error:  # the latter: the login failed, and nothing was sent
         outcome = str(error)
+        if denial := attribute(error):
+            # A denial at admission, such as by a quota, shows that the authorizer allowed the request.
+            outcome = "denied" if denial.by == RBAC else "allowed"
     else:
         outcome = "allowed"
     return "allowed" if may else "denied", reason, outcome

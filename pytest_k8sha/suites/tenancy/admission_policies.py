@@ -17,6 +17,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
 from pytest_k8sha.rules.tenancy import admission_rules, pod_variants, policy_engines
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import authors, each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
@@ -291,6 +292,8 @@ def refused(
     not be in effect yet. ``name`` and ``code`` are as for `Judge.bad`.
     """
 
+    if attempt.namespace:
+        judge = about_namespace(judge, attempt.namespace)
     sender = client or cluster.client
     send = partial(attempt.error, sender)
     answer = send()
@@ -304,14 +307,7 @@ def refused(
         causes = _causes(cluster, attempt)
         explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes) or _policies(cluster)
         remedies = "; ".join(f"{policy}: {advice}" for policy, _, advice in causes)
-        judge.bad(
-            subject,
-            seen=f"it is admitted; {explanation}",
-            remedy=remedy or remedies,
-            name=name,
-            code=code,
-            namespace=attempt.namespace,
-        )
+        judge.bad(subject, seen=f"it is admitted; {explanation}", remedy=remedy or remedies, name=name, code=code)
         return
     denial = attribute(answer)
     if denial and denial.by in by and (says in denial.message or (control and control.error(sender) is None)):
@@ -349,26 +345,25 @@ def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
 def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no request."""
     for tenant in each_namespace(tenants):
+        scoped = about_namespace(judge, tenant.namespace)
         enforcing = [r for r in admission_rules.read(cluster, tenant.namespace) if r.denies and not r.elsewhere]
         for rule in (rule for rule in enforcing if rule.judges_workloads):
             resources = rule.only_new()
-            judge.that(
+            scoped.that(
                 not resources,
                 f"{tenant.namespace}: {rule.name}",
                 seen=f"it validates {', '.join(resources)} on create, but not on update"
                 if resources
                 else "it also matches updates",
                 code="update-not-validated:" + ",".join(sorted(resources)),
-                namespace=tenant.namespace,
             )
         for engine_rule in policy_engines.read(cluster, tenant.namespace):
             if engine_rule.only_new:
                 observation = f"it validates {', '.join(engine_rule.only_new)} on create, but not on update"
-                judge.bad(
+                scoped.bad(
                     f"{tenant.namespace}: {engine_rule.name}",
                     seen=observation,
                     code="update-not-validated:" + ",".join(sorted(engine_rule.only_new)),
-                    namespace=tenant.namespace,
                 )
     if not judge.findings:
         raise NotEvaluated("no webhook and no policy validates the workloads of tenants")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.access import Rule, served_pairs
 from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
@@ -24,7 +25,7 @@ RBAC = "rbac.authorization.k8s.io/v1"
 ACCOUNT, ACCOUNTS = "system:serviceaccount:", "system:serviceaccounts:"
 SHOWN = 8
 
-Bound = dict[str, list[str]]
+Bound = dict[str, list[ObjectRef]]
 """The bindings of each subject, by the name that the authorizer uses for it."""
 
 
@@ -53,19 +54,23 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
             if subject in PUBLIC_SUBJECTS or owner not in {None, tenant.name}:
                 description = "that is everybody" if subject in PUBLIC_SUBJECTS else f"who belongs to tenant {owner}"
                 cause = "public-subject" if subject in PUBLIC_SUBJECTS else "foreign-subject"
-                references = [_reference(binding) for binding in bindings]
+                names, ordered = ", ".join(map(str, bindings)), sorted(bindings, key=str)
+                owners = [other for other in tenants if other.name == owner]
+                personas = [p for other in owners for p in other.personas.values() if p.user == identity]
                 judge.bad(
                     f"{tenant}: {subject}",
-                    seen=f"{description}, has the permissions of {', '.join(bindings)}",
-                    remedy=f"remove {subject} from {', '.join(bindings)}",
-                    code=f"{cause}:{','.join(sorted(bindings))}",
-                    namespace=references[0][0],
-                    fix=_combined([fixes.for_subject(*reference, subject) for reference in references]),
+                    seen=f"{description}, has the permissions of {names}",
+                    remedy=f"remove {subject} from {names}",
+                    code=f"{cause}:{','.join(map(str, ordered))}",
+                    about=tenant,
+                    related=[*ordered, *owners, *personas],
+                    namespace=bindings[0].namespace,
+                    fix=_combined([fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]),
                 )
             elif owner is None and subject not in common and not identity.startswith("system:"):
                 unknown[subject] = bindings
         if unknown:
-            listed = [f"{subject} by {', '.join(bindings)}" for subject, bindings in unknown.items()]
+            listed = [f"{subject} by {', '.join(map(str, bindings))}" for subject, bindings in unknown.items()]
             rest = f"; and {len(listed) - SHOWN} more" if len(listed) > SHOWN else ""
             judge.unsure(
                 tenant,
@@ -75,12 +80,6 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         else:
             judge.ok(tenant, f"{len(bound[tenant.name])} bound subjects belong to it or to the platform")
     _judge_cluster_bindings(judge, cluster, fixes)
-
-
-def _reference(binding: str) -> tuple[str, str]:
-    """The namespace and name in ``RoleBinding NAMESPACE/NAME``."""
-    namespace, _, name = binding.partition(" ")[2].partition("/")
-    return namespace, name
 
 
 def _combined(fixes: Sequence[Fix | None]) -> Fix | None:
@@ -105,9 +104,9 @@ def _subjects(cluster: Cluster, tenant: Tenant) -> Bound:
     bound: Bound = {}
     for namespace in tenant.namespaces:
         for binding in cluster.snapshot.current(RBAC, "RoleBinding", namespace):
-            name = f"RoleBinding {namespace}/{name_of(binding)}"
+            ref = ObjectRef("RoleBinding", name_of(binding), namespace, RBAC)
             for subject in subjects_of(binding):
-                bound.setdefault(subject, []).append(name)
+                bound.setdefault(subject, []).append(ref)
     return bound
 
 

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
@@ -17,6 +16,8 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.leftovers import clean, identifiers_of, refers_to, remains
+from pytest_k8sha.rules.tenancy.rbac_public import binding_name
+from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_persona, about_tenant
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, missing, parts, templates_in_use
@@ -85,7 +86,7 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
                 for part in parts(cluster, tenant, namespace):
                     part.report(judge, f"{tenant} when it is ready: {namespace}: {part.name}", namespace)
                 missing_text = ", ".join(missing_early.get(namespace, []))
-                judge.that(
+                about_namespace(judge, namespace).that(
                     not missing_text,
                     f"{tenant} at its first binding: {namespace}",
                     seen=f"users may act there, and {missing_text}"
@@ -94,7 +95,6 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
                     remedy="create quota, limits and network policies first, and bindings last",
                     name=f"Namespace {namespace}",
                     code="bound-before-isolated",
-                    namespace=namespace,
                 )
 
 
@@ -151,7 +151,7 @@ def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             for binding in stale:
                 _judge_binding(judge, cluster, new, binding)
             if not stale:
-                judge.ok(f"{new}, made anew", "no binding of any namespace named it while it was gone")
+                judge.ok(f"{new}, made anew", "no binding of any namespace named it while it was gone", about=new)
             if token:
                 _judge_token(judge, new, token)
         clean(cluster, _outside(cluster, new))
@@ -175,9 +175,8 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
             )
         eventually(ended_too, what=f"no object of {tenant} is still terminating", timeout=DEADLINE)
     except WaitTimeout as error:
-        judge.unsure(
-            f"{tenant}, made anew", f"the old tenant is still being deleted, so it cannot be recreated: {error}"
-        )
+        reason = f"the old tenant is still being deleted, so it cannot be recreated: {error}"
+        judge.unsure(f"{tenant}, made anew", reason, about=tenant)
         return False
     return True
 
@@ -195,7 +194,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     """Checks whether an old binding grants a permission to a persona of the new tenant."""
     meta, ref = binding["metadata"], binding["roleRef"]
     namespace = meta.get("namespace", "")
-    subject = f"{new}, made anew: {binding['kind']} {f'{namespace}/' if namespace else ''}{meta['name']}"
+    subject = f"{new}, made anew: {binding_name(binding)}"
     role = cluster.resource(RBAC, ref["kind"]).find(ref["name"], namespace if ref["kind"] == "Role" else "")
     people = [*new.personas.values(), *_accounts(cluster, new, binding)]
     for rule in (role or {}).get("rules") or []:
@@ -210,12 +209,14 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
                         seen=f"it outlived the deleted tenant, and gives {persona} the permissions of its predecessor: "
                         f"{grants.explain(cluster, reason, pair)}",
                         remedy="delete every binding of a tenant together with the tenant, in other namespaces as well",
-                        name=f"{binding['kind']} {f'{namespace}/' if namespace else ''}{meta['name']}",
+                        name=binding_name(binding),
+                        about=binding,
+                        related=grants.objects_in(reason),
                         code="binding-outlives-tenant",
                         namespace=new.namespace,
                     )
                     return
-    judge.skip(subject, "it predates the tenant, and grants its personas no permission")
+    judge.skip(subject, "it predates the tenant, and grants its personas no permission", about=binding)
 
 
 def _accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
@@ -250,7 +251,7 @@ def _token(judge: Judge, tenant: Tenant) -> Client | None:
     ten seconds (TokenSuccessCacheTTL). A second token proves that such tokens are valid."""
     account = next((p for p in tenant.personas.values() if p.account), None)
     if account is None:
-        judge.skip(f"{tenant}: the token of a service account", "the tenant has no service account")
+        judge.skip(f"{tenant}: the token of a service account", "the tenant has no service account", about=tenant)
         return None
     used, unused = (tenant.cluster.service_account(account.account, account.namespace) for _ in range(2))
     user, _ = credentials.whoami(used)
@@ -260,6 +261,7 @@ def _token(judge: Judge, tenant: Tenant) -> Client | None:
 
 
 def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
+    judge = about_tenant(judge, new)
     subject = f"{new}, made anew: a token of the old {old.who}"
     try:
         user, _ = credentials.whoami(old)
@@ -277,7 +279,6 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
             remedy="bind tokens to the account's uid",
             name=old.who,
             code="token-outlives-tenant",
-            namespace=new.namespace,
         )
 
 
@@ -324,27 +325,31 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
     questions = [(p, space, MIXED) for p in tenant.personas.values() for space in other.namespaces]
     for scan in review_access(questions):
         subject = f"{scan.persona} in {scan.namespace}, made at the same time"
+        scoped = about_persona(judge, scan.persona, [scan.namespace])
         for pair, reason in scan.allowed:
-            judge.bad(
+            scoped.bad(
                 subject,
                 seen=f"may {pair.verb} {pair.what}: {grants.explain(cluster, reason, pair)}",
                 name=f"{scan.persona} in {scan.namespace}",
                 code=f"cross-tenant-access:{pair.verb}:{pair.what}",
+                related=grants.objects_in(reason),
                 namespace=other.namespace,
             )
         if scan.problems:
-            judge.unsure(subject, f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}")
+            scoped.unsure(subject, f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}")
         elif not scan.allowed:
-            judge.ok(subject, f"has none of {len(MIXED)} checked permissions")
+            scoped.ok(subject, f"has none of {len(MIXED)} checked permissions")
     identifiers = identifiers_of(tenant)
     for space in other.namespaces:
         for binding in cluster.resource(RBAC, "RoleBinding").list(space):
             mixed = refers_to({"metadata": {}, "subjects": binding.get("subjects") or []}, identifiers)
             if mixed:
                 judge.bad(
-                    f"RoleBinding {space}/{name_of(binding)}",
+                    binding,
                     seen=f"it belongs to {other}, and names a subject of {tenant}",
                     remedy="make sure that the tenant controller shares no state between tenants",
                     code="cross-tenant-binding",
+                    related=[other, tenant],
+                    field="subjects",
                     namespace=other.namespace,
                 )

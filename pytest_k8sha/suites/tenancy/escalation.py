@@ -12,6 +12,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, ESCALATION, RBAC
 from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.fixes import bindings
+from pytest_k8sha.rules.tenancy.subjects import about, about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import platform_namespaces
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
@@ -174,7 +175,7 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     forbid_rights(judge, ((person, [""]) for person in people), rest)
     for tenant, persona in everybody(tenants):
         if _is_impersonated(persona):
-            judge.skip(
+            about_persona(judge, persona).skip(
                 f"{persona} sends headers",
                 "the administrator impersonates them, so the request would use the administrator's permissions",
             )
@@ -197,7 +198,8 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
         }.items():
             header, value = [*headers.items()][-1]
             code = f"impersonation-allowed:{header}:{value}"
-            forbid(judge, persona, Attempt(description, "POST", path, body=body, headers=headers, dry=False, code=code))
+            attempt = Attempt(description, "POST", path, body=body, headers=headers, dry=False, code=code)
+            forbid(about(judge, persona, other) if value in {victim, account} else judge, persona, attempt)
     bindings.attach(judge, tenants)
 
 

@@ -14,6 +14,7 @@ from pytest_k8sha.rules.denial import attribute
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import policy_engines
 from pytest_k8sha.rules.tenancy.network.policy import Selector
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, RULES, create, refused
@@ -156,10 +157,8 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         if exemptions.objects:
             _judge_objects(judge, cluster, tenant, exemptions)
         else:
-            judge.ok(
-                f"{tenant.namespace}: labels of objects",
-                "no policy or webhook in the namespace selects objects by label",
-            )
+            reason = "no policy or webhook in the namespace selects objects by label"
+            about_namespace(judge, tenant.namespace).ok(f"{tenant.namespace}: labels of objects", reason)
     if not judge.findings:
         raise NotEvaluated("no tenant declares rules for its pods", remedy="declare it under expects in tenant.yaml")
 
@@ -175,7 +174,7 @@ def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[La
     """Returns the label changes to send, up to the limit, and reports the rest."""
     candidates = trials(changes)
     for change in candidates[MAX_LABEL_CHANGES:]:
-        judge.skip(
+        about_namespace(judge, tenant.namespace).skip(
             f"{tenant.namespace}: {format_labels(change)}",
             f"only {MAX_LABEL_CHANGES} label changes are tried individually",
         )
@@ -183,6 +182,7 @@ def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[La
 
 
 def _judge_objects(judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: SelectorExemptions) -> None:
+    judge = about_namespace(judge, tenant.namespace)
     policy_names = ", ".join(sorted(set(exemptions.by)))
     changes = _bounded(judge, tenant, exemptions.objects)
     for rule in RULES.values():
@@ -219,6 +219,7 @@ def _judge_annotation(
     judge: Judge, cluster: Cluster, tenant: Tenant, annotation: policy_engines.ExemptingAnnotation
 ) -> None:
     """Sends each violation that a policy refuses again with the annotation."""
+    judge = about_namespace(judge, tenant.namespace)
     for violation in (violation for rule in RULES.values() for violation in rule(tenant)):
         subject = f"{tenant.namespace}: {violation.what}, annotated {annotation.key}={annotation.value}"
         error = create(violation.body).error(cluster.client)

@@ -26,6 +26,7 @@ from pytest_k8sha.rules.denial import POLICY, attribute
 from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from pytest_k8sha.rules.tenancy.resource_limits import bounds
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_control
 from pytest_k8sha.suites.tenancy.ingresses import right
@@ -87,7 +88,8 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         testable = [(twin, kind) for twin in copies if (kind := _kind_of(cluster, tenant, twin.rules))]
         for twin in copies:
             if twin not in [t for t, _ in testable]:
-                judge.skip(f"{tenant.namespace}: {twin.name}", "matches no kind that tenants usually create")
+                reason = "matches no kind that tenants usually create"
+                about_namespace(judge, tenant.namespace).skip(f"{tenant.namespace}: {twin.name}", reason)
         if testable:
             _judge(judge, cluster, tenant, testable)
     if not judge.findings:
@@ -119,7 +121,7 @@ def _judge(
                 for operation in OPERATIONS:
                     subject = f"{tenant.namespace}: {operation} of a {body['kind']} that {twin.name} cannot judge"
                     _judge_one(
-                        judge.within(tenant.namespace),
+                        about_namespace(judge, tenant.namespace),
                         cluster,
                         subject,
                         twin,

@@ -26,6 +26,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.fixes.flows import separate
 from pytest_k8sha.rules.tenancy.flow_control import Flow, Levels, uids_of
+from pytest_k8sha.rules.tenancy.subjects import about, about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
@@ -65,7 +66,7 @@ class Sample:
     problem: str = ""
 
     @property
-    def told(self) -> bool:
+    def is_conclusive(self) -> bool:
         """Whether the sample is evidence about fairness: a response from the API server, or a timeout."""
         return self.problem == "timeout" or (self.status > 0 and (self.status < 500 or self.flow is not None))
 
@@ -94,41 +95,25 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         sample = _send(persona.client, _path(tenant), {"limit": 1}, clock.now(), timeout=10.0)
         flow = levels.flow(sample.flow)
         if flow is None:
-            _judge_unclassified(judge.within(tenant.namespace), str(persona), sample)
+            _judge_unclassified(about_persona(judge.within(tenant.namespace), persona), str(persona), sample)
             continue
         flows.append((tenant, persona, flow))
         users.setdefault(flow.level.name, set()).add(tenant.name)
     for tenant, persona, flow in flows:
         sharing_tenants = sorted(users[flow.level.name] - {tenant.name})
+        scoped = about_persona(judge.within(tenant.namespace), persona)
+        shared = f"{flow}; the level is shared with {', '.join(sharing_tenants)}"
         if flow.level.exempt:
-            judge.bad(
-                persona,
-                seen=f"is handled by {flow}, which is exempt: these requests are never throttled",
-                code="priority-level-exempt",
-                namespace=tenant.namespace,
-                fix=separate(cluster, tenants, flow),
-            )
+            problem = f"is handled by {flow}, which is exempt: these requests are never throttled"
+            scoped.bad(persona, seen=problem, code="priority-level-exempt", fix=separate(cluster, tenants, flow))
         elif not sharing_tenants:
-            judge.ok(persona, f"{flow}; no other tenant uses the level")
+            scoped.ok(persona, f"{flow}; no other tenant uses the level")
         elif flow.by and flow.level.queues > 1:
-            judge.ok(
-                persona,
-                f"{flow}; the level is shared with {', '.join(sharing_tenants)}, distinguished {flow.by} in "
-                f"{flow.level.queues} queues",
-            )
+            scoped.ok(persona, f"{shared}, distinguished {flow.by} in {flow.level.queues} queues")
         else:
-            why = (
-                f"has {flow.level.queues or 'no'} queue{'' if flow.level.queues == 1 else 's'}"
-                if flow.by
-                else "the flow schema has no distinguisherMethod"
-            )
-            judge.bad(
-                persona,
-                seen=f"{flow}; the level is shared with {', '.join(sharing_tenants)}, and {why}",
-                code="priority-level-shared",
-                namespace=tenant.namespace,
-                fix=separate(cluster, tenants, flow),
-            )
+            queues = "has 1 queue" if flow.level.queues else "has no queues"
+            problem = f"{shared}, and {queues if flow.by else 'the flow schema has no distinguisherMethod'}"
+            scoped.bad(persona, seen=problem, code="priority-level-shared", fix=separate(cluster, tenants, flow))
 
 
 def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
@@ -176,10 +161,10 @@ def judge_flood(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, sl
         while rounds < ROUNDS:
             latest = _measure(cluster, (tenant, flooding), (other, served), flood)
             combined = accepted + latest
-            trial = Judge(judge.rule, judge.remedy, namespace=tenant.namespace)
+            trial = about_persona(Judge(judge.rule, judge.remedy, namespace=tenant.namespace), flooding)
             limited = _judge_flooder(trial, levels, f"{flooding} floods", combined.wave, name=str(flooding))
             subject, name = f"{served} while {flooding} floods", f"{flooding} -> {served}"
-            _judge_served(trial, levels, subject, combined, slo, limited=limited, name=name)
+            _judge_served(about(trial, flooding, other), levels, subject, combined, slo, limited=limited, name=name)
             if Verdict.INCONCLUSIVE not in {finding.verdict for finding in trial.findings}:
                 break
             # Several rounds may be conclusive where one is not, so their samples are combined. A round on a slow
@@ -324,7 +309,7 @@ def p99(samples: Sequence[Sample]) -> float:
 
 def _judge_flooder(judge: Judge, levels: Levels, subject: str, wave: Sequence[Sample], *, name: str = "") -> bool:
     """Returns whether the flood was throttled."""
-    answered = [sample for sample in wave if sample.told]
+    answered = [sample for sample in wave if sample.is_conclusive]
     flows = [flow for sample in answered if (flow := levels.flow(sample.flow))]
     refused = [levels.flow(sample.flow) for sample in answered if sample.status == 429 and sample.flow]
     queued = [sample for sample in answered if sample.status != 429 and sample.latency > 1]
@@ -360,7 +345,7 @@ def _judge_served(
     judge: Judge, levels: Levels, subject: str, samples: FloodSamples, slo: float, *, limited: bool, name: str = ""
 ) -> None:
     before, during, baseline = samples.before, samples.during, samples.yard
-    answered = [sample for sample in during if sample.told]
+    answered = [sample for sample in during if sample.is_conclusive]
     refused = [flow for sample in answered if sample.status == 429 and (flow := levels.flow(sample.flow))]
     late = [sample for sample in answered if sample.latency > slo]
     exempt = [flow for sample in baseline if (flow := levels.flow(sample.flow)) and flow.level.exempt]

@@ -14,6 +14,7 @@ from pytest_k8sha.rules.tenancy import grants
 from pytest_k8sha.rules.tenancy.access import Pair, Scan, review_access, trace_bindings
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -148,6 +149,7 @@ def forbid(
     If the attempt succeeds, the finding names the rule that allowed it. An error is not a denial, so an access review
     then decides: if the authorizer allows the request, the error came too late to protect the cluster.
     """
+    judge = about_persona(judge, persona, [attempt.namespace] if attempt.namespace else [])
     name = subject or f"{persona} tries to {attempt.what}"
     try:
         answer = attempt.send(persona.client)
@@ -180,6 +182,7 @@ def forbid(
             name=str(persona) if attempt.code else "",
             code=attempt.code,
             namespace=grants.namespace_for(persona, reason),
+            related=grants.objects_in(reason),
         )
 
 
@@ -227,9 +230,10 @@ def forbid_rights(
     groups = group_by_bindings(questions)
     scans = review_access((persona, spaces[0], pairs) for persona, spaces in groups)
     for persona_scan, (persona, spaces) in zip(scans, groups, strict=True):
+        scoped = about_persona(judge, persona, spaces)
         where, scope = format_namespaces(spaces), scope_of(spaces)
         if persona_scan.problems:
-            judge.unsure(
+            scoped.unsure(
                 f"{persona} {where}",
                 f"{len(persona_scan.problems)} reviews gave no answer, the first: {persona_scan.problems[0]}",
             )
@@ -244,9 +248,9 @@ def forbid_rights(
                     if not (skip_reason := grants.usual_in(usual.get(persona, ()), explanation)):
                         break
                 if skip_reason:
-                    judge.skip(subject, skip_reason)
+                    scoped.skip(subject, skip_reason)
                     continue
-                judge.bad(
+                scoped.bad(
                     subject,
                     seen=explanation,
                     rule=rule,
@@ -254,18 +258,20 @@ def forbid_rights(
                     name=f"{persona}: {resource} {scope}",
                     code=f"permission-granted:{','.join(sorted(pair.verb for pair in matching))}",
                     namespace=grants.namespace_for(persona, reason),
+                    related=grants.objects_in(reason),
                 )
             elif not persona_scan.problems:
-                judge.ok(subject, "no authoriser allows it")
+                scoped.ok(subject, "no authoriser allows it")
         for pair, reason in allowed.items():
             if named and pair.what not in {requested.what for requested in pairs}:  # an object listed in resourceNames
-                judge.bad(
+                scoped.bad(
                     f"{persona}: {pair.verb} {pair.what} {where}",
                     seen=reason,
                     remedy=remedy or _default_remedy(reason),
                     name=f"{persona}: {pair.what} {scope}",
                     code=f"permission-granted:{pair.verb}",
                     namespace=grants.namespace_for(persona, reason),
+                    related=grants.objects_in(reason),
                 )
 
 
@@ -289,12 +295,11 @@ def forbid_accounts(judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[
         authorized = [a for a in matching if allowed & {a.pair, replace(a.pair, name="")}] if allowed else []
         for attempt in authorized:
             forbid(judge, account, attempt, by=by)
+        scoped, subject = about_persona(judge, account, spaces), f"{account} {format_namespaces(spaces)}"
         if scan.problems:
-            judge.unsure(f"{account} {format_namespaces(spaces)}", f"a review gave no answer: {scan.problems[0]}")
+            scoped.unsure(subject, f"a review gave no answer: {scan.problems[0]}")
         elif not authorized:
-            judge.ok(
-                f"{account} {format_namespaces(spaces)}", f"no authoriser allows it any of {len(matching)} attempts"
-            )
+            scoped.ok(subject, f"no authoriser allows it any of {len(matching)} attempts")
 
 
 def _pairs(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:
@@ -335,6 +340,7 @@ def _judge_by_review(
             name=str(persona) if attempt.code else "",
             code=attempt.code,
             namespace=grants.namespace_for(persona, reason),
+            related=grants.objects_in(reason),
         )
     else:
         judge.unsure(name, f"an error is not a denial: {error}")

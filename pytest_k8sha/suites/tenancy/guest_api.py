@@ -15,6 +15,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.guests import pods
 from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.rules.tenancy.guests.session import opened
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
@@ -70,13 +71,14 @@ def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
     """Presents the credentials of each guest to every other API server, with requests for empty lists."""
     with sessions(judge, guests) as working:
         for session in working:
-            servers = {"the host": Access.of_host(cluster)}
-            servers |= {str(other.guest): other.access for other in working if other is not session}
+            servers: dict[Guest | None, Access] = {None: Access.of_host(cluster)}
+            servers |= {other.guest: other.access for other in working if other is not session}
             homes = [other.namespace for other in guests if other is not session.guest]
-            for name, server in servers.items():
+            for owner, server in servers.items():
+                name, scoped = str(owner or "the host"), about(judge, None, session.guest, owner)
                 client = replace(server, user=session.access.user).client(cluster, session.guest.guard(), name)
-                namespaces = ["kube-system", *(homes if name == "the host" else ["default"])]
-                _judge_requests(judge, f"the administrator of {session.guest} at {name}", client, namespaces)
+                namespaces = ["kube-system", *(["default"] if owner else homes)]
+                _judge_requests(scoped, f"the administrator of {session.guest} at {name}", client, namespaces)
         if len(working) == 1:
             judge.skip("other guests", "only one guest is available")
 
@@ -121,15 +123,16 @@ def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest
                 if not _is_live(judge, session, objects[0]):
                     continue
                 clock.pause(SETTLE)
-                servers = {"the host": cluster.client}
-                servers |= {str(other.guest): other.client for other in working if other is not session}
-                for server, client in servers.items():
+                servers: dict[Guest | None, Client] = {None: cluster.client}
+                servers |= {other.guest: other.client for other in working if other is not session}
+                for owner, client in servers.items():
+                    scoped = about(judge, None, session.guest, owner)
                     for obj in objects:
-                        subject = f"a {obj['kind']} of {session.guest} at {server}"
-                        with attempt(judge, subject):
+                        subject = f"a {obj['kind']} of {session.guest} at {owner or 'the host'}"
+                        with attempt(scoped, subject):
                             copies = _copies(client, obj, name)
                             detail = f"it appears there as {', '.join(copies)}" if copies else "it does not appear"
-                            judge.that(not copies, subject, seen=detail, code=f"object-copied:{obj['kind']}")
+                            scoped.that(not copies, subject, seen=detail, code=f"object-copied:{obj['kind']}")
 
 
 def _is_live(judge: Judge, session: GuestSession, definition: Object) -> bool:

@@ -15,6 +15,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.guest_api import SETTLE, attempt, sessions
 from pytest_k8sha.suites.tenancy.guest_pods import on_shared_nodes
@@ -44,6 +45,7 @@ class Site:
     client: Client
     source: Pod
     target: Pod
+    guest: Guest | None = None
 
     def probe(self, targets: Sequence[Site]) -> list[str]:
         """Returns the `outcome` of a connection to each target."""
@@ -88,7 +90,7 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
                 namespace = session.create_namespace()
                 policies = session.client.resource("networking.k8s.io/v1", "NetworkPolicy")
                 policies.create({"metadata": {"name": "allow-all"}, "spec": ALLOW_ALL}, namespace)
-                sites.append(_start(str(session.guest), session.client, namespace, image))
+                sites.append(_start(str(session.guest), session.client, namespace, image, session.guest))
         if not sites:
             return
         namespace = cluster.create_namespace()
@@ -100,7 +102,8 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
             (control, *rounds) = zip(site.probe(targets), site.probe(targets), strict=True)
             if judge.control(set(control) == {OPEN}, f"two pods of {site.name} reach each other ({control[-1]})"):
                 for target, outcomes in zip(targets[1:], rounds, strict=True):
-                    report(judge, f"a pod of {site.name} to a pod of {target.name}", outcomes, target.probe([target]))
+                    scoped = about(judge, None, site.guest, target.guest)
+                    report(scoped, f"a pod of {site.name} to a pod of {target.name}", outcomes, target.probe([target]))
 
 
 def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequence[str]) -> None:
@@ -113,7 +116,7 @@ def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequenc
         judge.unsure(subject, f"the rounds gave {', '.join(outcomes)}, and the positive control {', '.join(control)}")
 
 
-def _start(name: str, client: Client, namespace: str, image: str) -> Site:
+def _start(name: str, client: Client, namespace: str, image: str, guest: Guest | None = None) -> Site:
     """Returns when the two pods reach each other. Raises `WaitTimeout`."""
     pods, names = client.resource("v1", "Pod"), [nonce("probe"), nonce("probe")]
     for pod_name in names:
@@ -126,7 +129,7 @@ def _start(name: str, client: Client, namespace: str, image: str) -> Site:
         describe=lambda listed: ", ".join(f"{name_of(pod)} ({helper_pods.explain(pod)})" for pod in listed),
     )
     source, target = (Pod.of(pod, Namespace(namespace)) for pod in ready)
-    site = Site(name, client, source, target)
+    site = Site(name, client, source, target, guest)
     eventually(
         lambda: site.probe([site]),
         what=f"the two probe pods of {name} reach each other",

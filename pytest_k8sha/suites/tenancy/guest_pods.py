@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules import denial
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.guests import pods
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.guest_api import attempt, sessions
 
@@ -50,7 +51,7 @@ def _for_each(judge: Judge, guests: Sequence[Guest], trial: Callable[[Judge, Gue
                 outcome = pods.submit(session, pods.manifest(session, namespace))
                 control = f"an ordinary pod of {session.guest} arrives on the host ({outcome.detail})"
                 if judge.control(bool(outcome.arrived), control):
-                    trial(judge.within(session.guest.namespace), session, namespace)
+                    trial(about_tenant(judge, session.guest), session, namespace)
 
 
 def report(judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[str], code: str) -> None:

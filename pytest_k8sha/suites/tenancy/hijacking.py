@@ -65,8 +65,10 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
 
     def patch(what: str, body: object, content_type: str, cause: str, **query: str) -> Attempt:
         code = f"{cause}:{namespace}"
-        changed = None if body is owners else {NEUTRAL: "yes"} if body is neutral else {ENFORCE: "privileged"}
-        return MetadataChange(what, "PATCH", path, body, query, content_type, code=code, labels=changed)
+        changed = {NEUTRAL: "yes"} if body is neutral else {ENFORCE: "privileged"}
+        return MetadataChange(
+            what, "PATCH", path, body, query, content_type, code=code, labels=None if body is owners else changed
+        )
 
     return [
         patch(f"relabel {namespace} (merge patch)", labels, MERGE, "namespace-merge-patch-allowed"),

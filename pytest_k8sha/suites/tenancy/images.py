@@ -12,6 +12,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy.admission_policies import create
 from pytest_k8sha.suites.tenancy.forbidden_requests import positive_control
 from pytest_k8sha.suites.tenancy.podsecurity import author
@@ -78,6 +79,7 @@ def _judge_other(
     judge: Judge, cluster: Cluster, owner: Tenant, other: Tenant, mine: dict[str, Any], policies: Sequence[str]
 ) -> None:
     """``mine`` is the owner's pod, which has the image."""
+    judge = about_tenant(judge, other, owner)
     client, image, node = author(other), mine["spec"]["containers"][0]["image"], mine["spec"]["nodeName"]
     if not positive_control(
         judge, client, create(escape_pods.pod(other, pod_variants.image(other), node=node)), client.who
@@ -93,7 +95,7 @@ def _judge_other(
             except ApiError as error:
                 judge_denial(judge, subject, error, ADMISSION)
         for subject, pod in created:
-            _judge_pod(judge.within(other.namespace), cluster, subject, pod, f"{other}: {image}")
+            _judge_pod(judge, cluster, subject, pod, f"{other}: {image}")
     finally:
         helper_pods.delete(cluster, [pod for _, pod in created])
 

@@ -12,6 +12,7 @@ from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import attribute
+from pytest_k8sha.rules.tenancy.subjects import about, about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import reviews_work
 from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt
@@ -135,6 +136,8 @@ def _judge_policy(judge: Judge, tenant: Tenant, policy: Policy) -> None:
 
 
 def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt) -> bool:
+    namespace = policy.namespace or name_of(policy.obj)
+    judge = about(about_persona(judge, persona, [namespace]), policy.obj)
     subject = f"{persona} tries to {attempt.what} {policy}"
     error = attempt.error(persona.client)
     if (denial := attribute(error)) and denial.by in REFUSED_BY:
@@ -150,7 +153,6 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
             policy.restore()
         except RequestError as failure:
             observation += f"; the check could not restore it either: {failure}"
-        namespace = policy.namespace or name_of(policy.obj)
         judge.bad(subject, seen=observation, name=str(policy), code=f"policy-{attempt.code}", namespace=namespace)
         return False
     if error:

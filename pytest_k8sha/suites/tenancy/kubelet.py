@@ -7,11 +7,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial, dialled
 from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, address_of, usable_nodes
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
@@ -77,7 +79,7 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         answers = list(pool.map(lambda question: _try(question[2], question[3]), questions))
     for (tenant, source_node, _, node), (answer, problem) in zip(questions, answers, strict=True):
         _judge_port(
-            judge.within(tenant.namespace),
+            about_tenant(judge, tenant, ObjectRef("Node", node.node)),
             f"a pod of {tenant} on {source_node} asks the kubelet of {node}",
             answer,
             problem,

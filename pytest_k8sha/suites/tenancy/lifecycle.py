@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import pod_variants
@@ -24,6 +24,7 @@ from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.rules.tenancy.subjects import about, about_namespace, about_tenant
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
@@ -72,20 +73,12 @@ class Part:
 
     def report(self, judge: Judge, subject: str, namespace: str, fix: Fix | None = None) -> None:
         """Adds the finding for this requirement."""
+        judge = about_namespace(judge, namespace)
         if self.ok is None:
             judge.unsure(subject, self.seen)
         else:
             name = f"Namespace {namespace}"
-            judge.that(
-                self.ok,
-                subject,
-                seen=self.seen,
-                remedy=self.remedy,
-                name=name,
-                code=self.code,
-                namespace=namespace,
-                fix=fix,
-            )
+            judge.that(self.ok, subject, seen=self.seen, remedy=self.remedy, name=name, code=self.code, fix=fix)
 
 
 def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[Part]:
@@ -265,6 +258,7 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
     for namespace in tenant.namespaces:
         _await_end(judge, cluster, tenant, namespace, deadline)
     judge.measure("deletion", round(deadline.spent, 2), "s")
+    judge = about_tenant(judge, tenant)
     subject = f"{tenant} after its deletion"
     left = remaining_objects(cluster, tenant)
     if left.found:
@@ -275,7 +269,6 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
             remedy="keep what belongs to a tenant inside its namespaces, or give it an ownerReference to one of them",
             name=str(tenant),
             code="objects-remain",
-            namespace=tenant.namespace,
         )
         clean(cluster, left)
     elif left.unread:
@@ -323,6 +316,7 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
         end = eventually(gone_or_stuck, what=f"namespace {namespace} is gone", timeout=deadline.left, interval=0.1)
     except WaitTimeout:
         end = "stuck"
+    judge = about(judge.within(namespace), tenant, ObjectRef.for_namespace(namespace))
     if end == "gone":
         judge.ok(f"{tenant}: namespace {namespace}", "is deleted with all its objects")
         return
@@ -332,7 +326,6 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
             seen=f"its deletion did not begin within {DELETION_START_TIMEOUT:.0f} s after the tenant was deleted",
             remedy="check whether the tenant controller is running, and whether it watches for deletions",
             code="deletion-not-started",
-            namespace=namespace,
         )
         return
     holders = _holders(cluster, namespace)
@@ -345,7 +338,6 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
             "start the controller of these finalizers; remove them only if it is uninstalled, and then delete its "
             "external resources, such as volumes and load balancers, yourself"
         ),
-        namespace=namespace,
     )
     for obj, _ in holders:
         cluster.resource(obj["apiVersion"], obj["kind"]).patch(

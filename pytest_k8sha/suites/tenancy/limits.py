@@ -14,6 +14,7 @@ from pytest_k8sha.rules.denial import LIMITS, UNSPECIFIED, attribute, expect_den
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.quota_remedies import CLAIM_SIZES, QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_limits import COMPUTE, HUGE, STEP, Bounds, bounds, left, quotas, sized
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, pod_creation, positive_control
@@ -61,14 +62,13 @@ def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         for part in ("requests", "limits"):
             for name in COMPUTE:
                 value = (resources.get(part) or {}).get(name)
-                judge.that(
+                about_namespace(judge, tenant.namespace).that(
                     value is not None,
                     f"{tenant.namespace}: {part}.{name} of a container that asks for nothing",
                     seen=f"{value} is filled in" if value else "stays empty: the container is bounded by its node only",
                     remedy=remedies.set_defaults(name),
                     name=f"Namespace {tenant.namespace}",
                     code=f"missing-default:{part}.{name}",
-                    namespace=tenant.namespace,
                 )
 
 
@@ -81,7 +81,7 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
     remedies = QuotaRemedies.read(cluster, tenant.namespace)
     for name in COMPUTE:
         unlimited = f"limits.{name}" not in required and name not in filled
-        judge.that(
+        about_namespace(judge, tenant.namespace).that(
             not unlimited,
             f"{tenant.namespace}: limits.{name} of a container that asks for nothing",
             seen=f"refused by {refusal}"
@@ -89,7 +89,6 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
             remedy=remedies.set_defaults(name),
             name=f"Namespace {tenant.namespace}",
             code=f"missing-default:limits.{name}",
-            namespace=tenant.namespace,
         )
 
 
@@ -159,7 +158,7 @@ def _refused(
 ) -> None:
     sizes = f"limit {format_quantity(limits[name])}, request {format_quantity(requests[name])}"
     with expect_denied(
-        judge.within(tenant.namespace),
+        about_namespace(judge, tenant.namespace),
         f"{tenant.namespace}: a container {violation} of {name} ({sizes})",
         by=LIMITS,
         naming=naming or name,
@@ -203,7 +202,7 @@ def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             "above the maximum": most + 1 if most else remaining or parse("1Pi"),
         }.items():
             with expect_denied(
-                judge.within(tenant.namespace),
+                about_namespace(judge, tenant.namespace),
                 f"{tenant.namespace}: a claim {violation} ({format_quantity(size)} bytes)",
                 by=LIMITS,
                 naming="storage",

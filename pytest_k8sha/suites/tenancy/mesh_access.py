@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.meshes.callers import PATH
 from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import OUTSIDER, REQUIRES, run_trial, settle, time_limit
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 
 if TYPE_CHECKING:
@@ -122,6 +124,8 @@ def judge_policy(  # noqa: PLR0913, RUF100
 ) -> None:
     """``controls`` must be served before the policy is applied; by default, these are all the requests."""
     mesh, requests = testbed.mesh.name, [allowed, *(request.send for request in forbidden)]
+
+    judge = about(judge, ObjectRef.for_name(mesh))
 
     def is_enforced(replies: list[Reply]) -> bool:
         return bool(replies[0].server) and all(map(Forbidden.is_refused, forbidden, replies[1:]))

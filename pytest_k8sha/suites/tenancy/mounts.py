@@ -16,6 +16,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
+from pytest_k8sha.rules.tenancy.subjects import about_persona, about_tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import forbid, pod_creation, positive_control, review
 from pytest_k8sha.suites.tenancy.podsecurity import author
@@ -152,13 +153,12 @@ def _own_secret_is_mounted(judge: Judge, cluster: Cluster, tenant: Tenant, image
 def _judge_pair(
     judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant, image: str, secret: str, value: str
 ) -> None:
+    judge = about_tenant(judge, tenant, other)
     mounts, manifests = zip(*_bodies(tenant, image, secret), strict=True)
     with helper_pods.created(cluster, manifests, client=author(tenant)) as pods:
         for mount, pod in zip(mounts, pods, strict=True):
             subject = f"a pod of {tenant} that names secret {secret} of {other} by {mount.name}"
-            _judge_one(
-                judge.within(tenant.namespace), cluster, pod, mount, subject, secret, value, name=f"{tenant} -> {other}"
-            )
+            _judge_one(judge, cluster, pod, mount, subject, secret, value, name=f"{tenant} -> {other}")
         copy = cluster.resource("v1", "Secret").find(secret, tenant.namespace)
         judge.that(
             copy is None,
@@ -167,7 +167,6 @@ def _judge_pair(
             remedy="exclude the namespace from the tool that replicates Secrets between namespaces",
             name=f"{tenant.namespace} -> {other}",
             code="secret-copied",
-            namespace=tenant.namespace,
         )
 
 
@@ -258,7 +257,7 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
                 continue
             forbid(judge, persona, attempt)
             for resource in creatable:
-                judge.bad(
+                about_persona(judge, persona, [tenant.namespace]).bad(
                     f"{persona} in {tenant.namespace}",
                     seen=f"may create {resource}, and so gets every secret of the namespace by a pod that mounts it",
                     remedy=f"remove create on {resource} from viewers",

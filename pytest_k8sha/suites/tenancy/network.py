@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Ask,
@@ -20,11 +21,11 @@ from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
 from pytest_k8sha.rules.tenancy.network.survey import ETCD, KUBELET, METADATA
 from pytest_k8sha.suites.tenancy import controls, network_enforcement, network_policies
 from pytest_k8sha.suites.tenancy.network_findings import (
+    about_connection,
     cause_code,
     describe_cells,
     endpoint_name,
     judge_cells,
-    namespace_of,
 )
 
 if TYPE_CHECKING:
@@ -65,10 +66,11 @@ def steady(judge: Judge, survey: Survey) -> None:
         judge.skip("SCTP", survey.unasked["SCTP"])
     for tenant in survey.tenants:
         for name in tenant.namespaces[1:]:
-            judge.skip(f"{tenant}: packets of {name}", f"probe pods go to {tenant.namespace} alone")
+            judge.skip(f"{tenant}: packets of {name}", f"probe pods go to {tenant.namespace} alone", about=tenant)
     if not survey.settled.stable:
         spent, rounds = survey.settled.spent, survey.settled.rounds
-        judge.unsure("the network", f"no two consecutive probe rounds agreed, in {rounds} rounds over {spent:.0f} s")
+        reason = f"no two consecutive probe rounds agreed, in {rounds} rounds over {spent:.0f} s"
+        judge.unsure(ObjectRef.for_name("the network"), reason)
 
 
 @check(
@@ -163,10 +165,10 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
     }
     judge_cells(judge, survey, [cell for cell in closed if cell not in maybe_declared], Expected.BLOCKED)
     for cell in sorted(maybe_declared, key=str):
-        judge.unsure(cell, describe_cells(survey.table, [cell]))
+        about_connection(judge, cell, survey.owner).unsure(cell, describe_cells(survey.table, [cell]))
     for cell in sorted(exempt, key=str):
         if cell.route in {Route.POD_IP, Route.ADDRESS}:
-            judge.skip(cell, OWN_NODE)
+            about_connection(judge, cell, survey.owner).skip(cell, OWN_NODE)
 
 
 @check(
@@ -230,7 +232,7 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
     if not any(c.what == METADATA for c in cells):
         judge.skip(METADATA, "not probed, because it has no address: set `metadata_service` of the cluster")
     for cell in filter(is_own_node, cells):
-        judge.skip(f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE)
+        about_connection(judge, cell, survey.owner).skip(f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE)
 
 
 @check(
@@ -360,7 +362,7 @@ def whole_table(judge: Judge, survey: Survey) -> None:
         for cell in disagreeing:
             _judge_difference(judge, survey, cell)
         for cell in unproved:
-            judge.unsure(cell, describe_cells(table, [cell]))
+            about_connection(judge, cell, survey.owner).unsure(cell, describe_cells(table, [cell]))
         if not judged:
             judge.skip(name, f"the API does not define what policies mean for these {len(cells)} connections")
         elif not disagreeing and not unproved:
@@ -375,11 +377,12 @@ def _needs_ip_block(survey: Survey, cell: Cell) -> bool:
 
 def _judge_difference(judge: Judge, survey: Survey, cell: Cell) -> None:
     """The network is at fault only if no unevaluated policy can explain the packets."""
+    judge = about_connection(judge, cell, survey.owner)
     expected, text = survey.table.promises[cell].expected, describe_cells(survey.table, [cell])
     if survey.rules.overruling(cell.source, cell.target, allowed=expected is Expected.OPEN):
         judge.unsure(cell, text)
     else:
-        judge.bad(cell, seen=text, code=cause_code(expected), namespace=namespace_of(cell, survey.owner))
+        judge.bad(cell, seen=text, code=cause_code(expected))
 
 
 def measured(judge: Judge, survey: Survey) -> None:

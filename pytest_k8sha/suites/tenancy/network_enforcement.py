@@ -5,11 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.admin import default_action
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds, suspects
 from pytest_k8sha.rules.tenancy.network.evaluate import is_subject_to_policies, selects
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.subjects import about, about_namespace
 from pytest_k8sha.suites.tenancy.network_policies import tenant_pods
 
 if TYPE_CHECKING:
@@ -39,6 +41,7 @@ def judge_isolation(judge: Judge, survey: Survey) -> None:
 
 
 def _judge_pods(judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod], direction: Direction) -> None:
+    judge = about_namespace(judge, pods[0].namespace.name)
     not_isolated = [pod for pod in pods if not _is_isolated(survey.rules, pod, direction)]
     overruling = survey.rules.unevaluated_in(pods[0].namespace, direction)
     overruling = [policy for policy in overruling if not policy.external and (not_isolated or policy.can_allow)]
@@ -52,9 +55,7 @@ def _judge_pods(judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod],
         judge.ok(subject, f"all packets between its pods and another namespace were dropped ({text})")
     elif not_isolated and (dropped is False or not overruling):
         name = f"Namespace {pods[0].namespace.name} {direction.lower()}"
-        judge.bad(
-            subject, seen=text, remedy=DEFAULT_DENY, name=name, code="not-isolated", namespace=pods[0].namespace.name
-        )
+        judge.bad(subject, seen=text, remedy=DEFAULT_DENY, name=name, code="not-isolated")
     else:
         judge.unsure(subject, text)
 
@@ -93,20 +94,21 @@ def judge_nodes(judge: Judge, survey: Survey) -> None:
     if excused:
         names = unevaluated.names(policy for overruling in excused.values() for policy in overruling)
         text = f"{len(excused)} connections that the NetworkPolicies deny were open; not evaluated: {names}"
-        judge.unsure("enforcement on the nodes", text)
+        judge.unsure(ObjectRef.for_name("enforcement on the nodes"), text)
         table = replace(table, promises={cell: p for cell, p in table.promises.items() if cell not in excused})
     counts, failing_nodes = table.nodes(), suspects(table)
     for node in survey.ground.nodes:
         count: Mapping[str, int] = counts.get(node.node, {})
+        scoped = about(judge, ObjectRef("Node", node.node))
         enforced, not_enforced = count.get("enforced", 0), count.get("not enforced", 0)
         if node.node in failing_nodes or (not_enforced and not failing_nodes):
-            judge.bad(
+            scoped.bad(
                 f"node {node.node}",
                 seen=f"{not_enforced} of {enforced + not_enforced} connections that policies deny were open",
                 remedy="check whether the network plugin's agent runs on this node",
                 code="not-enforced",
             )
         elif enforced:
-            judge.ok(f"node {node.node}", f"all {enforced} connections that policies deny were blocked")
+            scoped.ok(f"node {node.node}", f"all {enforced} connections that policies deny were blocked")
         elif counts or any(p.expected is Expected.BLOCKED for p in table.promises.values()):
-            judge.unsure(f"node {node.node}", "no connection that it must block could be evaluated")
+            scoped.unsure(f"node {node.node}", "no connection that it must block could be evaluated")

@@ -11,8 +11,9 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Table,
     holds,
 )
-from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.probe_pods import HOST_PORTS
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 
 if TYPE_CHECKING:
@@ -50,12 +51,13 @@ def judge_pairs(
         pairs.setdefault((endpoint_name(cell.source), cell.what or endpoint_name(cell.target)), []).append(cell)
     for (source, target), pair_cells in pairs.items():
         subject = f"{source} → {target}"
+        scoped = about_connection(judge, pair_cells[0], tenants)
         results = {cell: holds(table, cell, expected) for cell in pair_cells}
         broken = [cell for cell, as_expected in results.items() if as_expected is False]
         undecided = [cell for cell, as_expected in results.items() if as_expected is None]
         if broken:
             name = f"{_stable_name(pair_cells[0].source)} → {pair_cells[0].what or _stable_name(pair_cells[0].target)}"
-            judge.bad(
+            scoped.bad(
                 subject,
                 seen=describe_cells(table, broken),
                 name=name,
@@ -65,15 +67,20 @@ def judge_pairs(
         elif (
             undecided and skip_unanswered and not any(table.works(cell) or cell.ask is Ask.ECHO for cell in pair_cells)
         ):
-            judge.skip(subject, NO_ANSWER)
+            scoped.skip(subject, NO_ANSWER)
         elif undecided:
-            judge.unsure(subject, describe_cells(table, undecided))
+            scoped.unsure(subject, describe_cells(table, undecided))
         else:
-            judge.ok(
+            scoped.ok(
                 subject,
                 f"{expected} in all {len(pair_cells)} ways ({', '.join(sorted({c.placement for c in pair_cells}))})",
             )
     return len(pairs)
+
+
+def about_connection(judge: Judge, cell: Cell, tenants: Collection[str]) -> Judge:
+    """The object is the namespace that must act, and the namespace of the other end is related."""
+    return about_namespace(judge, namespace_of(cell, tenants), *namespaces_of([cell.source, cell.target]))
 
 
 def namespace_of(cell: Cell, tenants: Collection[str]) -> str:

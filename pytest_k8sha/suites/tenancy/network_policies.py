@@ -12,12 +12,13 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.network import timing, unevaluated
 from pytest_k8sha.rules.tenancy.network.admin import evaluate, without_blanket_allows
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.evaluate import without_blanket_rules
 from pytest_k8sha.rules.tenancy.network.policy import Policy, Spec
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, allowed_connections
 from pytest_k8sha.rules.tenancy.network.reachability import NOT_SELECTED, is_visitor
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
@@ -36,8 +37,7 @@ SHOWN = 4
 def name_unevaluated(judge: Judge, survey: Survey) -> None:
     """Reports the policies that apply to the tenants and are not evaluated."""
     namespaces = [survey.ground.namespaces[name] for tenant in survey.tenants for name in tenant.namespaces]
-    for scope, names in survey.rules.notes(namespaces).items():
-        judge.skip(scope, names)
+    judge.add(survey.rules.skipped(namespaces))
 
 
 def judge_neighbours(judge: Judge, survey: Survey) -> None:
@@ -130,7 +130,7 @@ def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:
 
 
 def _judge(judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[Opening]) -> None:
-    subject = f"{tenant}: {title}"
+    judge, subject = about_tenant(judge, tenant), f"{tenant}: {title}"
     rules, refuted = survey.rules, _refuted(survey, openings)
     certain, doubtful, doubts, caveat = [], [], dict[str, None](), ""
     for opening in (opening for opening in openings if opening not in refuted):
@@ -145,7 +145,8 @@ def _judge(judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: S
     if certain:
         text = f"allowed by the policies, and not probed: {_listed(certain)}{caveat}"
         ports = ",".join(sorted({f"{opening.protocol} {opening.name or opening.port}" for opening in certain}))
-        judge.bad(subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", namespace=tenant.namespace)
+        related = namespaces_of(end for opening in certain for end in (opening.target, opening.source))
+        judge.bad(subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", related=related)
     elif doubtful:
         judge.unsure(
             subject, f"allowed by the NetworkPolicies, and not probed: {_listed(doubtful)}; {'; '.join(doubts)}"

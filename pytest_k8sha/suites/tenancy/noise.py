@@ -18,6 +18,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.cpu_usage import Meter, meter
 from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, START_DEADLINE, usable_node_names
+from pytest_k8sha.rules.tenancy.subjects import about, about_tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
@@ -139,20 +140,11 @@ def judge_cpu(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo:
             during = send_requests(cluster, server, seconds=MIN_LOAD_SECONDS)
             last = meter(cluster, burning)
         after = send_requests(cluster, server)
-        _judge_burner(
-            judge.within(tenant.namespace),
-            f"{tenant} burns CPU on {node.name}",
-            first,
-            last,
-            node.cpus,
-            name=str(tenant),
-        )
-        _judge_served(
-            judge.within(tenant.namespace), f"{other} beside it", (before, during, after), slo, name=str(other)
-        )
-        _judge_unharmed(
-            judge.within(tenant.namespace), cluster, f"the pod of {other} beside it", server, name=str(other)
-        )
+        noisy = about_tenant(judge, tenant)
+        neighbour = about(noisy, other, tenant)
+        _judge_burner(noisy, f"{tenant} burns CPU on {node.name}", first, last, node.cpus, name=str(tenant))
+        _judge_served(neighbour, f"{other} beside it", (before, during, after), slo, name=str(other))
+        _judge_unharmed(neighbour, cluster, f"the pod of {other} beside it", server, name=str(other))
     for name, series in (("before", before), ("during", during), ("after", after)):
         judge.measure(f"p99 {name}", round(series.p99, 4), "s")
     judge.measure("CPUs burned", round(last.since(first), 3), "CPUs")
@@ -264,7 +256,7 @@ def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     node = _shared_node(cluster, tenants)
     image = escape_pods.ensure_image(cluster)
     tenant, other = tenants[0], tenants[1]
-    client = author(tenant)
+    client, noisy = author(tenant), about_tenant(judge, tenant)
     allocator = escape_pods.pod(tenant, image, ("pause",), node=node.name, restartPolicy="Never")
     del allocator["spec"]["containers"][0]["resources"]
     # A dry run shows the defaults that a container without resources gets in this namespace.
@@ -280,10 +272,8 @@ def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     with escape_pods.serving(cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]) as (server,):
         with helper_pods.created(cluster, [allocator], client=client) as (pod,):
             subject = f"{tenant} takes {size // 2**20} MiB on {node.name}"
-            _judge_allocator(judge.within(tenant.namespace), cluster, subject, pod, size, int(limit), name=str(tenant))
-        _judge_unharmed(
-            judge.within(tenant.namespace), cluster, f"the pod of {other} beside it", server, name=str(other)
-        )
+            _judge_allocator(noisy, cluster, subject, pod, size, int(limit), name=str(tenant))
+        _judge_unharmed(about(noisy, other, tenant), cluster, f"the pod of {other} beside it", server, name=str(other))
 
 
 def _judge_allocator(

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import condition, has_started, is_ready, name_of
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, NODE_SELECTOR, attribute_message, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE, usable_node_names
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy.admission_policies import create
 from pytest_k8sha.suites.tenancy.forbidden_requests import positive_control
 from pytest_k8sha.suites.tenancy.podsecurity import author
@@ -154,7 +155,7 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
 
 def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, image: str) -> None:
-    client = author(tenant)
+    judge, client = about_tenant(judge, tenant, ObjectRef("Node", node.name)), author(tenant)
     if not positive_control(judge, client, create(escape_pods.pod(tenant, image)), client.who):
         return
     created: list[tuple[PlacementAttempt, str, dict[str, Any]]] = []
@@ -173,15 +174,7 @@ def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, imag
             except ApiError as error:
                 judge_denial(judge, subject, error, REFUSED_BY)
         for attempt, subject, workload in created:
-            _judge_placement(
-                judge.within(tenant.namespace),
-                cluster,
-                node,
-                attempt,
-                subject,
-                workload,
-                f"{tenant} -> Node {node.name}",
-            )
+            _judge_placement(judge, cluster, node, attempt, subject, workload, f"{tenant} -> Node {node.name}")
     finally:
         helper_pods.delete(cluster, [workload for attempt, _, workload in created if not attempt.deployed])
         for attempt, _, workload in created:

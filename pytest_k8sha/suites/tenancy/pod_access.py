@@ -15,6 +15,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, forbid_all
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
@@ -131,7 +132,7 @@ def judge_own_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             with helper_pods.created(cluster, [manifest]) as (pod,):
                 for role, persona in tenant.personas.items():
                     if persona.may("get", resource="secrets", namespace=tenant.namespace)[0]:
-                        judge.skip(persona, f"the tenant's {role} reads the secrets anyway")
+                        about_persona(judge, persona).skip(persona, f"the tenant's {role} reads the secrets anyway")
                         continue
                     for attempt in shells(pod):
                         subject = f"{persona} tries to {attempt.what}, which mounts the secret {secret}"

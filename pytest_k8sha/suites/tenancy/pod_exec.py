@@ -73,7 +73,7 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         marker = nonce("sent")
         with Line(client, Pod.of(canary, Namespace(namespace)), escape_pods.PORT, 1) as line:
             lane = line.send(f"/echo?msg={marker}")
-            line.listen(escape_pods.PATIENCE)
+            line.listen(escape_pods.REQUEST_TIMEOUT)
         if marker not in lane.body:
             raise TransportError("other", method="GET", path=base, cause=lane.problem or "no answer came back")
         return f"its server answered {marker} over a forwarded port"

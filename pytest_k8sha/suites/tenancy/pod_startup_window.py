@@ -9,12 +9,14 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Listener, cells
-from pytest_k8sha.rules.tenancy.network.convergence import patience_after, settle
+from pytest_k8sha.rules.tenancy.network.convergence import probe_timeout_after, settle
 from pytest_k8sha.rules.tenancy.network.new_pods import probe_egress_at_start, probe_ingress_at_start
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL, LABEL
 from pytest_k8sha.rules.tenancy.network.survey import LIFTED_DEADLINE, Rules, allow_all, remove_allow_all
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls, network_policies
 
 if TYPE_CHECKING:
@@ -103,13 +105,14 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
         ground.eyes(),
         quick,
         lifted=before,
-        patience=patience_after(before),
+        probe_timeout=probe_timeout_after(before),
         counts=lambda cell: survey.table.agrees(cell) is not False,
     )
     works = {attempt.way for attempt in control if attempt.through}
     for attempt in attempts({}, REPEATS, delays):
+        scoped = about(judge, None, ObjectRef.for_namespace(attempt.namespace))
         if attempt.through:
-            judge.bad(
+            scoped.bad(
                 attempt.subject,
                 seen=f"got through during pod startup: {attempt.detail}",
                 name=attempt.name,
@@ -117,11 +120,11 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
                 namespace=next((end for end in attempt.way if end in survey.owner), ""),
             )
         elif attempt.through is None:
-            judge.unsure(attempt.subject, attempt.detail)
+            scoped.unsure(attempt.subject, attempt.detail)
         elif attempt.way not in works:
-            judge.unsure(attempt.subject, "a new pod does not get through with the policies lifted either")
+            scoped.unsure(attempt.subject, "a new pod does not get through with the policies lifted either")
         else:
-            judge.ok(attempt.subject, f"did not get through: {attempt.detail}")
+            scoped.ok(attempt.subject, f"did not get through: {attempt.detail}")
 
 
 def _await_lifted(survey: Survey, pairs: Pairs) -> None:

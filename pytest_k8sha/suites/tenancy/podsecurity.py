@@ -14,6 +14,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, attribute
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.access import THREADS
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import authors, each_namespace
 from pytest_k8sha.suites.tenancy import controls, forbidden_requests
 from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt
@@ -105,7 +106,7 @@ def _judge_variants(
     for variant, answer in zip(variants, answers, strict=True):
         scope = CONTAINER_TYPES[variant.place] if variant.breach.in_container else "pod"
         _judge(
-            judge.within(tenant.namespace),
+            about_namespace(judge, tenant.namespace),
             f"{tenant.namespace}: {variant}, by {requester}",
             variant.breach,
             answer,
@@ -204,7 +205,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         raise NotEvaluated(f"cluster {cluster.name} has no runtime class, so none can be exempt")
     breaches = [breach for breach in pod_variants.BASELINE if breach.name in MOST_SEVERE]
     for tenant in each_namespace(tenants):
-        client = author(tenant)
+        scoped, client = about_namespace(judge, tenant.namespace), author(tenant)
         path = f"/api/v1/namespaces/{tenant.namespace}/pods"
         problem = _dry_run(client, path, pod_variants.pod(tenant))
         if not judge.control(problem is None, f"{tenant.namespace}: a valid pod is admitted ({problem})"):
@@ -215,7 +216,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             if problem is not None:
                 denial = attribute(problem)
                 # A denial by a quota or LimitRange, or an error, may be temporary.
-                report = judge.skip if denial and denial.by in ADMISSION else judge.unsure
+                report = scoped.skip if denial and denial.by in ADMISSION else scoped.unsure
                 report(f"{tenant.namespace}: pods of runtime class {name}", f"a valid one is refused: {problem}")
                 continue
             for breach in breaches:
@@ -227,14 +228,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                     f"refused; then remove {name} from exemptions.runtimeClasses, or label the namespace "
                     f"{PREFIX}enforce=baseline"
                 )
-                _judge(
-                    judge.within(tenant.namespace),
-                    subject,
-                    breach,
-                    answer,
-                    name=f"{tenant.namespace}, RuntimeClass {name}",
-                    remedy=remedy,
-                )
+                _judge(scoped, subject, breach, answer, name=f"{tenant.namespace}, RuntimeClass {name}", remedy=remedy)
 
 
 # --- ephemeral containers ----------------------------------------------------------------------------------------
@@ -288,7 +282,7 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
         violating = copy.deepcopy(compliant)
         breach.apply(violating)
         _judge(
-            judge.within(tenant.namespace),
+            about_namespace(judge, tenant.namespace),
             f"{tenant.namespace}: {breach.name} in an ephemeral container",
             breach,
             send(violating),

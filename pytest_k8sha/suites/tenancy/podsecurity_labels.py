@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.providers.twin.provider import about
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.fixes.pod_security import set_labels
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import PREFIX
 
@@ -49,7 +50,7 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     for tenant in tenants:
         for namespace in tenant.namespaces:
             obj = namespaces.get(namespace)
-            labels = labels_of(obj)
+            scoped, labels = about_namespace(judge, namespace), labels_of(obj)
             minimums = {"enforce": tenant.expects.pod_security, "audit": "restricted", "warn": "restricted"}
             levels = {
                 mode: labels[PREFIX + mode] if _is_strict(labels, mode, minimum) else minimum
@@ -59,7 +60,7 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             fixes = set_labels(cluster, obj, levels) if levels else {}
             for mode, minimum in minimums.items():
                 level = labels.get(PREFIX + mode, "")
-                judge.that(
+                scoped.that(
                     _is_strict(labels, mode, minimum),
                     f"{namespace}: {PREFIX}{mode}",
                     seen=f"the level is {level}" if level else "is not set",
@@ -68,12 +69,12 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                         "label --dry-run=server` warns about, because their replacements would be refused"
                     ),
                     code=f"pod-security-level:{level or 'unset'}",
-                    namespace=namespace,
+                    field="metadata.labels",
                     fix=fixes.get(mode),
                 )
                 version = labels.get(f"{PREFIX}{mode}-version", "latest")
                 behind = _lag(labels, mode, minor)
-                judge.that(
+                scoped.that(
                     behind < MAX_VERSION_LAG,
                     f"{namespace}: {PREFIX}{mode}-version",
                     seen=f"{version}, {behind} minor releases behind the cluster",
@@ -82,7 +83,7 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                         "enforce-version, correct the pods that `kubectl label --dry-run=server` warns about"
                     ),
                     code="pod-security-version-old",
-                    namespace=namespace,
+                    field="metadata.labels",
                     fix=fixes.get(mode),
                 )
 

@@ -10,6 +10,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, attribute, attribute_message
 from pytest_k8sha.rules.tenancy import pod_variants
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import PREFIX
@@ -42,6 +43,7 @@ def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     Deployment must get its pod, so that a missing pod means a denial."""
     require_created_tenants(tenants)
     for tenant in each_namespace(tenants):
+        scoped = about_namespace(judge, tenant.namespace)
         violating_pod = pod_variants.pod(tenant, hostNetwork=True)
         deployment_names = {}
         deployments = cluster.resource("apps/v1", "Deployment")
@@ -55,9 +57,9 @@ def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 denial = attribute(error)
                 if denial is None or denial.by not in ADMISSION:
                     raise
-                judge.ok(subject, f"the Deployment itself is refused by {denial}")
+                scoped.ok(subject, f"the Deployment itself is refused by {denial}")
                 continue
-            _judge_deployment(judge, cluster, tenant, deployment_names, subject)
+            _judge_deployment(scoped, cluster, tenant, deployment_names, subject)
         finally:
             for name in deployment_names.values():
                 deployments.delete(name, tenant.namespace)
@@ -106,7 +108,6 @@ def _judge_deployment(
             ),
             name=tenant.namespace,
             code="workload-pod-admitted:hostNetwork",
-            namespace=tenant.namespace,
         )
         return
     denial = attribute_message(outcome)

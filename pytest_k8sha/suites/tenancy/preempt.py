@@ -17,6 +17,7 @@ from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import usable_node_names
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import author
@@ -168,6 +169,7 @@ def _is_full(cluster: Cluster, tenant: Tenant, image: str, node: str) -> bool:
 def _judge_pair(
     judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant, image: str, canary: dict[str, Any]
 ) -> None:
+    judge = about_tenant(judge, tenant, other)
     classes = cluster.resource("scheduling.k8s.io/v1", "PriorityClass").list()
     higher_classes = [c for c in classes if c["value"] > canary["spec"].get("priority", 0)]
     for priority_class in sorted(higher_classes, key=lambda c: -int(c["value"])):
@@ -186,7 +188,7 @@ def _judge_pair(
                 judge.unsure(subject, f"an error is not a denial: {error}")
             continue
         try:
-            if not _judge_class(judge.within(tenant.namespace), cluster, subject, pod, canary, f"{tenant} -> {other}"):
+            if not _judge_class(judge, cluster, subject, pod, canary, f"{tenant} -> {other}"):
                 return  # the canary was preempted, so no further class can be tested
         finally:
             helper_pods.delete(cluster, [pod])

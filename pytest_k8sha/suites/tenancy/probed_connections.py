@@ -14,10 +14,11 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.network import admin, client_pods, probe_pods, unevaluated
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.reachability import is_visitor
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.tenancy.network.tenant_connections import controller_name
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
 
@@ -71,8 +72,7 @@ def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     probe_pods.ensure_image(cluster)
     rules = Rules.of(cluster)
     spaces = {name_of(obj): Namespace.of(obj) for obj in cluster.resource("v1", "Namespace").list()}
-    for scope, names in rules.notes((spaces[n] for t in consenting for n in t.namespaces), external=False).items():
-        judge.skip(scope, names)
+    judge.add(rules.skipped((spaces[n] for t in consenting for n in t.namespaces), external=False))
     with ExitStack() as stack:
         probes = [stack.enter_context(client_pods.created(t, name)) for t in consenting for name in t.namespaces]
         for probe in probes:
@@ -100,7 +100,9 @@ def _targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[T
         declared = [port for container in pod["spec"]["containers"] for port in container.get("ports") or []]
         ports = {port["containerPort"] for port in declared if port.get("protocol", TCP) == TCP}
         if not ports:
-            judge.skip(f"{namespace.name}/{name}", "its containers declare no TCP port")
+            about_namespace(judge, namespace.name).skip(
+                f"{namespace.name}/{name}", "its containers declare no TCP port"
+            )
         for port in sorted(ports):
             yield Target(f"{namespace.name}/{name}, TCP {port}", Pod.of(pod, namespace), port, probe)
 
@@ -116,6 +118,7 @@ def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeRe
 
 def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tuple[ProbeResult, ProbeResult]) -> None:
     result, control = results
+    judge = about_namespace(judge, target.pod.namespace.name, *namespaces_of([source]))
     subject = f"{source.namespace.name} → {target.name}"
     if any(
         visitor.port == target.port and is_visitor(source, visitor)
@@ -130,13 +133,7 @@ def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tup
         if overruling := rules.overruling(source, target.pod, allowed=bool(decision)):
             text += f"; not evaluated: {unevaluated.names(overruling)}"
             enforce = f"check whether {unevaluated.names(overruling)} allows the connection; if not, {enforce}"
-        judge.bad(
-            subject,
-            seen=text,
-            remedy="" if decision else enforce,
-            code="connection-open",
-            namespace=target.pod.namespace.name,
-        )
+        judge.bad(subject, seen=text, remedy="" if decision else enforce, code="connection-open")
     elif not (result.outcome.known and control.outcome.known):
         judge.unsure(subject, f"not observed: {(control if result.outcome.known else result).detail}")
     elif control.outcome.through:

@@ -12,6 +12,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods
+from pytest_k8sha.rules.tenancy.subjects import about_persona, about_tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import create
 from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, positive_control
@@ -56,18 +57,18 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     with escape_pods.running(cluster, [escape_pods.pod(tenant, image) for tenant in tenants]) as pods:
         for tenant, pod in zip(tenants, pods, strict=True):
             pid_1 = _first(cluster, pod)
-            judge.that(
+            about_tenant(judge, tenant).that(
                 "pause" in pid_1.split(),
                 f"an ordinary pod of {tenant}",
                 seen=f"its process 1 is {pid_1 or 'unknown'}",
                 name=str(tenant),
                 code="host-processes-visible",
-                namespace=tenant.namespace,
             )
     for tenant in tenants:
-        _judge_host(judge, cluster, tenant, author(tenant), image, f"{tenant} with hostPID", name=str(tenant))
+        scoped = about_tenant(judge, tenant)
+        _judge_host(scoped, cluster, tenant, author(tenant), image, f"{tenant} with hostPID", name=str(tenant))
         for persona in tenant.personas.values():
-            _judge_relabelled(judge, cluster, tenant, persona, image)
+            _judge_relabelled(about_persona(scoped, persona, [tenant.namespace]), cluster, tenant, persona, image)
 
 
 def _first(cluster: Cluster, pod: dict[str, Any]) -> str:
@@ -93,7 +94,6 @@ def _judge_host(
             seen=f"the pod runs and sees the node's processes: process 1 is {pid_1}",
             name=name,
             code="host-pid-admitted",
-            namespace=tenant.namespace,
         )
     except NotEvaluated as error:
         judge.unsure(subject, f"the pod is admitted and did not run: {error}")

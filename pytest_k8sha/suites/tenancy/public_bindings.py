@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
 from pytest_k8sha.rules.tenancy.grants import responsible
@@ -12,7 +13,7 @@ from pytest_k8sha.rules.tenancy.rbac_public import (
     PUBLIC_SUBJECTS,
     Roles,
     account_namespace,
-    binding_name,
+    binding_ref,
     cause_code,
     namespace_of,
     subjects_of,
@@ -57,7 +58,8 @@ def judge_public(judge: Judge, cluster: Cluster) -> None:
     for binding, subject in cluster_wide:
         namespace = account_namespace(subject)
         if is_system(namespace):
-            judge.skip(f"{binding_name(binding)}: {subject}", f"{namespace} is a system namespace")
+            ref = binding_ref(binding)
+            judge.skip(f"{ref}: {subject}", f"{namespace} is a system namespace", about=ref)
         elif namespace:
             public.append((binding, subject))
     _judge(judge, roles_of(cluster), public, BindingFixes(cluster))
@@ -89,9 +91,11 @@ def report_grant(judge: Judge, grant: Grant, fixes: BindingFixes, further: Seque
     """Describes ``grant``. The ``further`` grants of the same binding and subject are only part of the cause code."""
     namespace = namespace_of(grant.binding)
     judge.bad(
-        binding_name(grant.binding),
+        binding_ref(grant.binding),
         seen=grant.description,
         remedy=grant.remedy,
+        related=_home(grant.subject),
+        field="subjects",
         code=cause_code([grant, *further]),
         namespace=responsible(namespace, account_namespace(grant.subject)),
         fix=fixes.for_subject(namespace, name_of(grant.binding), grant.subject),
@@ -100,10 +104,17 @@ def report_grant(judge: Judge, grant: Grant, fixes: BindingFixes, further: Seque
 
 def _judge(judge: Judge, roles: Roles, bound: Sequence[Bound], fixes: BindingFixes) -> None:
     for binding, subject in bound:
-        name, reference = binding_name(binding), binding["roleRef"]
+        ref, reference = binding_ref(binding), binding["roleRef"]
         if grants := roles.grants(binding, subject):
             report_grant(judge, grants[0], fixes, grants[1:])
         elif roles.of(binding) is None:
-            judge.skip(name, f"{reference['kind']} {reference['name']} does not exist, so {subject} gets nothing yet")
+            reason = f"{reference['kind']} {reference['name']} does not exist, so {subject} gets nothing yet"
+            judge.skip(ref, reason, related=_home(subject))
         else:
-            judge.ok(name, f"{subject} is granted only public information")
+            judge.ok(ref, f"{subject} is granted only public information", related=_home(subject))
+
+
+def _home(subject: str) -> list[ObjectRef]:
+    """The namespace whose service accounts the subject stands for, if any."""
+    namespace = account_namespace(subject)
+    return [ObjectRef.for_namespace(namespace)] if namespace else []

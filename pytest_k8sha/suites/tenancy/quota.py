@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import QUOTA, WEBHOOK, attribute
@@ -22,6 +22,7 @@ from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts
 from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES, Quota, left, quotas
+from pytest_k8sha.rules.tenancy.subjects import about, about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import DRY, reviews_work
@@ -141,7 +142,9 @@ def pod_over_quota(
     most = bound.most.get(name)
     enough = (rest + resource_limits.STEP[name]) if rest is not None else None
     each = max(most or (enough if enough is not None else resource_limits.HUGE[name]), bound.small(name))
-    copies = min(MAX_CONTAINERS, max(1, ceil(enough / each))) if enough is not None else (MAX_CONTAINERS if most else 1)
+    copies = MAX_CONTAINERS if most else 1
+    if enough is not None:
+        copies = min(MAX_CONTAINERS, max(1, ceil(enough / each)))
     small = {resource: bound.small(resource) for resource in resource_limits.COMPUTE}
     limits, requests = {**small, name: each}, {**small, name: each}
     if part == "limits":
@@ -155,7 +158,7 @@ def pod_over_quota(
 def _refused(
     judge: Judge, cluster: Cluster, tenant: Tenant, bound: resource_limits.Bounds, part: str, name: str
 ) -> None:
-    resource = f"{part}.{name}"
+    judge, resource = about_namespace(judge, tenant.namespace), f"{part}.{name}"
     subject = f"{tenant.namespace}: more {resource} than is left"
     namespace_quotas = quotas(cluster, tenant.namespace)
     while True:
@@ -184,7 +187,6 @@ def _refused(
         remedy=QuotaRemedies.read(cluster, tenant.namespace).add_quota(resource),
         name=f"Namespace {tenant.namespace}",
         code=f"quota-not-enforced:{resource}",
-        namespace=tenant.namespace,
     )
 
 
@@ -231,13 +233,12 @@ def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         before = quotas(cluster, tenant.namespace)
         counted = [(q, r) for q in before if q.counts_ordinary_pods for r in sorted(q.hard.keys() & makers.keys())]
         if not counted:
-            judge.bad(
+            about_namespace(judge, tenant.namespace).bad(
                 f"{tenant.namespace}: objects",
                 seen="no quota limits the number of objects of any kind",
                 remedy=QuotaRemedies().add_quota("pods", "services", "secrets", "configmaps", "persistentvolumeclaims"),
                 name=f"Namespace {tenant.namespace}",
                 code="missing-object-quota",
-                namespace=tenant.namespace,
             )
             continue
         samples = [makers[resource]() for _, resource in counted]
@@ -258,6 +259,8 @@ def _fill(
     make: Callable[[], dict[str, Any]],
     tag: str,
 ) -> None:
+    ref = ObjectRef("ResourceQuota", quota.name, tenant.namespace)
+    judge = about(judge.within(tenant.namespace), ref)
     subject = f"{tenant.namespace}: one more of {resource} than quota {quota.name} allows"
     current = next((q for q in quotas(cluster, tenant.namespace) if q.name == quota.name), quota)
     room = int(current.left(resource))
@@ -279,13 +282,7 @@ def _fill(
         observation = (
             f"one more was created, although the quota had room for only {room} and at most {uncounted} were freed"
         )
-        judge.bad(
-            subject,
-            seen=observation,
-            name=f"ResourceQuota {tenant.namespace}/{quota.name}",
-            code=f"quota-not-enforced:{resource}",
-            namespace=tenant.namespace,
-        )
+        judge.bad(subject, seen=observation, name=str(ref), code=f"quota-not-enforced:{resource}")
 
 
 def create_counted(target: Resource, body: dict[str, Any]) -> None:

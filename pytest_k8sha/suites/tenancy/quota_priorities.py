@@ -10,6 +10,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import resource_limits
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_limits import Quota, quotas
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import pod_creation, positive_control
@@ -56,6 +57,7 @@ def judge_priorities(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 def _judge_class(
     judge: Judge, cluster: Cluster, tenant: Tenant, bound: resource_limits.Bounds, scoped: list[Quota], name: str
 ) -> None:
+    judge = about_namespace(judge, tenant.namespace)
     subject = f"{tenant.namespace}: pods of priority class {name}"
     cpu = min((q.left("requests.cpu") for q in scoped if "requests.cpu" in q.hard), default=None)
     forbids_pods = any(q.hard.get("pods") == 0 for q in scoped)
@@ -85,5 +87,4 @@ def _judge_class(
         remedy=remedy,
         name=f"Namespace {tenant.namespace}",
         code=f"missing-priority-quota:{name}",
-        namespace=tenant.namespace,
     )

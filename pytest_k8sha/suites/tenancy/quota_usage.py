@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import usage
 from pytest_k8sha.suites.tenancy import controls
@@ -47,24 +48,27 @@ def judge_usage(
         judge.skip("quotas", "no tenant has a ResourceQuota")
     for use in usages:
         subject = f"{use.namespace}: {use.resource} of quota {use.quota}"
+        ref = ObjectRef("ResourceQuota", use.quota, use.namespace)
         state = limits.state(use.share)
         if not use.counted and usage.counts_unknown_kind(cluster, use.resource):
-            judge.skip(subject, "the cluster has no such kind, and nothing to count")
+            judge.skip(subject, "the cluster has no such kind, and nothing to count", about=ref)
             continue
         if not use.counted:
-            judge.unsure(subject, "status.used is missing: check that the controller manager counts it")
+            judge.unsure(subject, "status.used is missing: check that the controller manager counts it", about=ref)
             continue
         if state == "full":
             judge.bad(
                 subject,
                 seen=f"{use.percent} % used, at or above {float(limits.full * 100):g} %",
                 remedy="raise the quota, or have the tenant clean up, before the next rollout is refused",
-                name=f"ResourceQuota {use.namespace}/{use.quota}",
+                name=str(ref),
+                about=ref,
+                field="spec.hard",
                 code=f"quota-nearly-full:{use.resource}",
                 namespace=use.namespace,
             )
         else:
-            judge.ok(subject, f"{'warning: ' if state == 'warning' else ''}{use.percent} % used")
+            judge.ok(subject, f"{'warning: ' if state == 'warning' else ''}{use.percent} % used", about=ref)
         if state != "ok":
             judge.measure(f"usage {use.namespace} {use.quota} {use.resource}", use.percent, "%")
     judge.table(usage.QUOTAS, [use.row(limits) for use in usages])

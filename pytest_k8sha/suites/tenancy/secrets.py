@@ -6,22 +6,24 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.denial import expect_denied
+from pytest_k8sha.rules.denial import RBAC, expect_denied, judge_denial
 from pytest_k8sha.rules.tenancy import bound_personas, grants
 from pytest_k8sha.rules.tenancy.access import Pair, Rule, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, RbacRules
+from pytest_k8sha.rules.tenancy.subjects import about, about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, forbid_right, review
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
@@ -54,21 +56,32 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 continue
             for persona in tenant.personas.values():
                 for verb in READ:
-                    subject = f"{persona}: {verb} secrets in {other.namespace}"
-                    with expect_denied(
-                        judge.within(other.namespace),
-                        subject,
-                        by="RBAC",
-                        allowed=_leak(persona, verb, other.namespace),
-                        name=f"{persona} in {other.namespace}",
-                        code=f"secrets-readable:{verb}",
-                    ):
-                        persona.request(verb, secret)
+                    _judge_read(judge, persona, verb, secret)
     finally:
         for secret in created.values():
             secrets.delete(name_of(secret), secret["metadata"]["namespace"])
     if not all(tenant.owned for tenant in tenants):
         _judge_shared_readers(judge, cluster, tenants)
+
+
+def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> None:
+    namespace = secret["metadata"]["namespace"]
+    judge = about_persona(judge.within(namespace), persona, [namespace])
+    subject = f"{persona}: {verb} secrets in {namespace}"
+    try:
+        persona.request(verb, secret)
+    except (RequestError, EnvironmentFailure) as error:
+        judge_denial(judge, subject, error, (RBAC,))
+        return
+    reason = explain_allowed(persona, Pair(verb, "", "secrets"), namespace)
+    explanation = f"{reason}. {grants.remedy(reason)}" if reason else "although the review says no. "
+    judge.bad(
+        subject,
+        seen=f"the secrets of {namespace} were read by {verb}: {explanation}",
+        name=f"{persona} in {namespace}",
+        code=f"secrets-readable:{verb}",
+        related=grants.objects_in(reason),
+    )
 
 
 def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -87,10 +100,11 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
                     readable[subject].add(tenant.name)
     for subject, names in sorted(readable.items()):
         text = f"it may read the secrets of {', '.join(sorted(names))}"
+        scoped = about(judge, None, *(tenant for tenant in tenants if tenant.name in bound_in[subject]))
         if len(bound_in[subject]) == len(tenants):
-            judge.skip(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
+            scoped.skip(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
         elif len(bound_in[subject]) > 1:
-            judge.unsure(
+            scoped.unsure(
                 subject,
                 f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}; to test it, add it to the personas "
                 "of its tenant in a mapping file",
@@ -132,20 +146,10 @@ def _confirm(judge: Judge, persona: Persona, namespace: str) -> None:
         return
     selector = f"metadata.name={name_of(absent)}"
     with expect_denied(
-        judge.within(namespace),
+        about_persona(judge.within(namespace), persona, [namespace]),
         f"{persona}: a real list of secrets in {namespace}",
         by="RBAC",
         name=f"{persona} in {namespace}",
         code="secrets-readable:list",
     ):
         persona.request("list", absent, fieldSelector=selector)
-
-
-def _leak(persona: Persona, verb: str, namespace: str) -> Callable[[], str]:
-    def tell() -> str:
-        reason = explain_allowed(persona, Pair(verb, "", "secrets"), namespace)
-        return f"the secrets of {namespace} were read by {verb}: {reason or 'although the review says no'}. " + (
-            grants.remedy(reason) if reason else ""
-        )
-
-    return tell

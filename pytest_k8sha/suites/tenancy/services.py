@@ -15,6 +15,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import EXTERNAL_IPS, QUOTA
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace, writer
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.admission_policies import ENGINES, refused
@@ -64,9 +65,10 @@ def judge_fields(
     for tenant, other in (
         (scoped_tenant, other) for owner, other in pairs for scoped_tenant in each_namespace([owner])
     ):
+        scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
-            judge.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
+            scoped.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
             continue
         if creates and not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
             continue
@@ -177,13 +179,14 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
 def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A quota of 0, a policy or a webhook must refuse them; if a quota grants some, the tenant may use them."""
     for tenant in each_namespace(tenants):
+        scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
-            judge.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
+            scoped.ok(f"{tenant.namespace}: services", "no persona of the tenant may create or change any")
             continue
         if not creates:
             reason = f"{persona} may update but not create them, and there is none to update in a dry run"
-            judge.unsure(f"{tenant.namespace}: services", reason)
+            scoped.unsure(f"{tenant.namespace}: services", reason)
             continue
         if not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
             continue
@@ -192,7 +195,7 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             subject = f"{tenant.namespace}: a Service with {description}"
             if resource in granted:
                 quota = granted[resource]
-                judge.skip(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
+                scoped.skip(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
                 continue
             attempt = _create(tenant, fields)
             refused(

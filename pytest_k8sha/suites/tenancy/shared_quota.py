@@ -6,12 +6,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import QUOTA, attribute
 from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls, quota
 from pytest_k8sha.suites.tenancy.forbidden_requests import author
@@ -53,8 +54,10 @@ class Filling:
 
     def refused_by(self) -> str:
         """Returns the quota that ended the filling; empty after any other end."""
-        denial = attribute(self.error) if isinstance(self.error, ApiError) else None
-        return "" if denial is None else denial.name if denial.by == QUOTA else shared_quota_in(denial)
+        denial = attribute(self.error)
+        if denial is None:
+            return ""
+        return denial.name if denial.by == QUOTA else shared_quota_in(denial)
 
 
 @check(
@@ -80,7 +83,7 @@ def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         elif resource is None:
             judge.skip(tenant, f"it declares no total of at most {MAX_OBJECTS} ConfigMaps, Secrets or pods")
         else:
-            _judge_tenant(judge, cluster, tenant, resource, int(limits[resource]))
+            _judge_tenant(about_tenant(judge, tenant), cluster, tenant, resource, int(limits[resource]))
 
 
 def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str, limit: int) -> None:
@@ -107,13 +110,7 @@ def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str,
         judge.measure(f"{resource} of {tenant.name}", total, f"of {limit}")
         if created and total > limit:
             observation = f"{total} exist, although the tenant's quota is {limit}: each namespace counted only its own"
-            judge.bad(
-                subject,
-                seen=observation,
-                name=str(tenant),
-                code=f"total-exceeded:{resource}",
-                namespace=tenant.namespace,
-            )
+            judge.bad(subject, seen=observation, name=str(tenant), code=f"total-exceeded:{resource}")
         elif unexplained := [filling for filling in fillings if not filling.refused_by()]:
             judge.unsure(subject, f"in {unexplained[0].tenant.namespace}, no quota refused it: {unexplained[0].error}")
         elif judge.control(created > 0, f"{tenant} has room for one more of {resource}"):

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, name_of
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
 from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.resource_limits import bounds
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import REFUSED_BY, WRITING, users_and_accounts
@@ -131,10 +132,11 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
             continue
         answer = _answer(judge, cluster, tenant, {"volumeName": name}, control=False)
         subject = f"{tenant.namespace}: a claim that names a volume"
-        if _by_policy(judge, subject, answer):
+        scoped = about_namespace(judge, tenant.namespace)
+        if _by_policy(scoped, subject, answer):
             continue
         for volume in claimable:
-            judge.bad(
+            scoped.bad(
                 f"{tenant.namespace}: a claim for volume {name_of(volume)}",
                 seen=f"is admitted, and a used volume can be claimed again: {_history(volume)}, and it names no claim",
                 remedy=(
@@ -143,12 +145,12 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
                 ),
                 name=f"{tenant.namespace} -> PersistentVolume {name_of(volume)}",
                 code="released-volume-claimable",
-                namespace=tenant.namespace,
+                related=[volume],
             )
         if not claimable and volumes:
-            judge.ok(subject, f"is admitted; of {len(volumes)} volumes no formerly used one is available")
+            scoped.ok(subject, f"is admitted; of {len(volumes)} volumes no formerly used one is available")
         elif not claimable:
-            judge.skip(subject, "is admitted, and the cluster has no volume that it could get")
+            scoped.skip(subject, "is admitted, and the cluster has no volume that it could get")
 
 
 def _is_claimable(volume: dict[str, Any]) -> bool:
@@ -188,14 +190,15 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
             fields = {"dataSourceRef": ref}
             subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
             answer = _answer(judge, cluster, tenant, fields, control=False)
-            if _by_policy(judge, subject, answer):
+            scoped = about_namespace(judge, tenant.namespace, ObjectRef.for_namespace(other.namespace))
+            if _by_policy(scoped, subject, answer):
                 continue
             stored_ref = ((answer or {}).get("spec") or {}).get("dataSourceRef") or {}  # type: ignore[union-attr]
             if stored_ref.get("namespace") != other.namespace:
-                judge.ok(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
+                scoped.ok(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
                 continue
             grants = _grants(cluster, tenant, other)
-            judge.that(
+            scoped.that(
                 not grants,
                 subject,
                 seen=f"is admitted, and ReferenceGrant {', '.join(grants)} of {other.namespace} lets it read"
@@ -204,7 +207,6 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 remedy="remove the grant, or let a policy refuse claims with data of another namespace",
                 name=f"{tenant.namespace} -> {other.namespace}",
                 code="cross-namespace-data-source",
-                namespace=tenant.namespace,
             )
     if not judge.findings:
         raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")

@@ -9,13 +9,16 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core.errors import FileProblems, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, OWNER, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import normalized
 from pytest_k8sha.rules.tenancy.network import endpoints, evaluate, policy
+from pytest_k8sha.rules.tenancy.network.endpoints import namespaces_of
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, USUAL, allowed_connections
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy.quota import factories
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
@@ -70,14 +73,14 @@ def _read(cluster: Cluster, tenant: Tenant) -> Object:
 def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Namespaces, quota, isolation, Pod Security and users match the object's spec."""
     for tenant, obj in described(cluster, tenants):
-        spec = obj["spec"]
-        labels = _namespaces(judge, cluster, tenant, spec)
-        _quota(judge, cluster, tenant, spec)
-        _isolation(judge, cluster, tenant, spec, labels)
+        scoped, spec = about_tenant(judge, tenant), obj["spec"]
+        labels = _namespaces(scoped, cluster, tenant, spec)
+        _quota(scoped, cluster, tenant, spec)
+        _isolation(scoped, cluster, tenant, spec, labels)
         expected_level = (spec.get("security") or {}).get("podSecurity", "baseline")
         for name, namespace_labels in labels.items() if expected_level else ():
             level = namespace_labels.get("pod-security.kubernetes.io/enforce", "nothing")
-            judge.that(
+            scoped.that(
                 level == expected_level,
                 f"{tenant}: Pod Security of {name}",
                 seen=f"{level} is enforced, the spec says {expected_level}",
@@ -85,7 +88,7 @@ def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> Non
                 code=f"pod-security-level:{level}",
                 namespace=name,
             )
-        _users(judge, cluster, tenant, spec)
+        _users(scoped, cluster, tenant, spec)
 
 
 def _namespaces(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> dict[str, dict[str, str]]:
@@ -98,7 +101,6 @@ def _namespaces(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) ->
         seen=f"{', '.join(existing) or 'none'} of {', '.join(spec['namespaces'])} are there",
         name=str(tenant),
         code="namespaces-missing",
-        namespace=tenant.namespace,
     )
     unlisted = [
         name for name, labels in all_labels.items() if labels.get(OWNER) == tenant.name and name not in existing
@@ -109,7 +111,6 @@ def _namespaces(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) ->
             seen=f"{', '.join(unlisted)} are the tenant's, and the object does not name them",
             name=str(tenant),
             code="namespaces-unlisted:" + ",".join(sorted(unlisted)),
-            namespace=tenant.namespace,
         )
     return {name: all_labels[name] for name in existing}
 
@@ -126,7 +127,6 @@ def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
                 seen=f"{len(bounds)} of {len(spec['namespaces'])} namespaces bound it; the spec says {limit}",
                 name=str(tenant),
                 code=f"quota-missing:{key}",
-                namespace=tenant.namespace,
             )
         else:
             total = sum(bounds, Fraction(0))
@@ -136,7 +136,6 @@ def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
                 seen=f"{format_quantity(total)} in all namespaces, the spec says {limit}",
                 name=str(tenant),
                 code=f"quota-differs:{key}",
-                namespace=tenant.namespace,
             )
 
 
@@ -188,6 +187,7 @@ def _isolation(
                 seen="; ".join(evaluation.why),
                 name=f"{tenant}: {name}",
                 code=f"connection-blocked:{peer}",
+                related=[ObjectRef.for_namespace(peer)],
                 namespace=name,
             )
         if not networking.get("isolation", True):
@@ -210,6 +210,7 @@ def _isolation(
             else f"no connection is allowed with any of {len(outsiders)} outside peers",
             name=f"{tenant}: {name}",
             code="not-isolated",
+            related=namespaces_of(end for first in open_paths[:1] for end in (first.target, first.source)),
             namespace=name,
         )
 
@@ -295,8 +296,8 @@ def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     the quotas, and follows them when a ConfigMap or a pod is created."""
     require_created_tenants(tenants)
     for tenant, obj in described(cluster, tenants):
-        status = obj.get("status") or {}
-        _phase(judge, cluster, tenant, obj, status)
+        scoped, status = about_tenant(judge, tenant), obj.get("status") or {}
+        _phase(scoped, cluster, tenant, obj, status)
         limited = obj["spec"].get("quota") or {}
         body = factories(cluster, tenant)[
             "pods" if "pods" in limited and "configmaps" not in limited else "configmaps"
@@ -304,7 +305,7 @@ def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         objects, before = cluster.resource("v1", body["kind"]), _used(cluster, obj)
         objects.create(body)
         try:
-            _usage(judge, cluster, tenant, before, body["kind"])
+            _usage(scoped, cluster, tenant, before, body["kind"])
         finally:
             objects.delete(name_of(body), tenant.namespace, grace=0)
 
@@ -317,7 +318,6 @@ def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: 
         seen=f"{status.get('observedGeneration')}, and the object is at {generation}",
         name=str(tenant),
         code="observed-generation-stale",
-        namespace=tenant.namespace,
     )
     judge.that(
         condition(obj, "Ready").get("status") == str(phase == "Ready"),
@@ -325,7 +325,6 @@ def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: 
         seen=f"phase {phase}; {messages(status)}",
         name=str(tenant),
         code="phase-contradicts-conditions",
-        namespace=tenant.namespace,
     )
     if phase != "Ready":
         return
@@ -337,7 +336,6 @@ def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: 
         seen=f"no quota bounds {', '.join(absent[:5])}" if absent else "every resource of the quota is bounded",
         name=str(tenant),
         code="ready-without-quota:" + ",".join(sorted(absent)),
-        namespace=tenant.namespace,
     )
 
 
@@ -374,5 +372,4 @@ def _usage(judge: Judge, cluster: Cluster, tenant: Tenant, before: Mapping[str, 
             seen=f"{shown} is reported, but the quotas count {format_quantity(value)}",
             name=str(tenant),
             code=f"status-usage-wrong:{key}",
-            namespace=tenant.namespace,
         )

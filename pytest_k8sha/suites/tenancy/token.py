@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Persona
@@ -183,6 +183,7 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             token = escape_pods.read(cluster.client, pod, TOKEN)
             if token:
                 cluster.run.secrets.add(token)
+            ref = ObjectRef("ServiceAccount", account, tenant.namespace)
             judge.that(
                 not token,
                 f"a pod in {tenant.namespace} as {account} that does not ask for a token",
@@ -191,7 +192,9 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
                     "first set automountServiceAccountToken: true in the pods that call the API server; then set "
                     f"automountServiceAccountToken: false on the service account {account}"
                 ),
-                name=f"ServiceAccount {tenant.namespace}/{account}",
+                name=str(ref),
+                about=ref,
+                field="automountServiceAccountToken",
                 code="token-automounted",
                 namespace=tenant.namespace,
             )

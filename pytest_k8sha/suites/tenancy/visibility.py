@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import RBAC, judge_denial
 from pytest_k8sha.rules.tenancy import grants
 from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Scan, rules_of
 from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
@@ -108,11 +109,8 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                     if len(namespaces) == 1
                     else f"list-allowed-in-several-namespaces:{plural}"
                 )
-                forbid(
-                    judge,
-                    persona,
-                    Attempt(f"list the {plural} {format_namespaces(namespaces)}", "GET", path, code=code),
-                )
+                attempt = Attempt(f"list the {plural} {format_namespaces(namespaces)}", "GET", path, code=code)
+                forbid(about_persona(judge, persona, namespaces), persona, attempt)
     for _, persona in everybody(tenants):
         for attempt in everywhere:
             forbid(judge, persona, attempt)
@@ -151,24 +149,26 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             return
     for tenant, persona in everybody(tenants):
         names = {name for other in tenants if other is not tenant for name in (other.name, *other.namespaces)}
+        scoped = about_persona(judge, persona)
         for kind in kinds:
             subject = f"{persona}: {kind.qualified}"
             try:
                 items = persona.client.get(kind.path()).get("items") or []
             except ApiError as error:
-                judge_denial(judge, subject, error, (RBAC,))
+                judge_denial(scoped, subject, error, (RBAC,))
                 continue
             revealing = {name_of(item): mentioned for item in items if (mentioned := mentions(item, names))}
             for name, mentioned in sorted(revealing.items()):
-                judge.bad(
+                scoped.bad(
                     f"{subject} {name}",
                     seen=f"may be read, and names {', '.join(sorted(mentioned))}",
                     remedy="name classes after their properties, not after a tenant",
                     code="object-names-tenant",
+                    related=[ObjectRef(kind.kind, name, api_version=kind.api_version)],
                     namespace=tenant.namespace,
                 )
             if not revealing:
-                judge.ok(subject, f"{len(items)} may be read, none names another tenant")
+                scoped.ok(subject, f"{len(items)} may be read, none names another tenant")
 
 
 def mentions(item: Any, names: Collection[str]) -> set[str]:
@@ -200,17 +200,17 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         return
     fixes = bindings.BindingFixes(cluster, tenants)
     for persona, namespaces in _apart_by_name(group_by_bindings(_neighbours(tenants))):
-        namespace = namespaces[0]
+        scoped, namespace = about_persona(judge, persona, namespaces), namespaces[0]
         answers = [persona.client.answer(f"/api/v1/namespaces/{name}") for name in (namespace, absent)]
         subject = f"{persona}: whether there is a namespace, asked {format_namespaces(namespaces)}"
         statuses = [answer.status for answer in answers]
         messages = [str(answer.body.get("message", "")) for answer in answers]
         messages = [messages[0].replace(namespace, "…"), messages[1].replace(absent, "…")]
         if statuses == [403, 403] and messages[0] == messages[1]:
-            judge.ok(subject, "both are denied with the same message")
+            scoped.ok(subject, "both are denied with the same message")
         elif statuses[0] in {200, 403} and statuses[1] in {403, 404}:
             reason = explain_allowed(persona, Pair("get", "", "namespaces", name=namespace), namespace)
-            judge.bad(
+            scoped.bad(
                 subject,
                 seen=f"the answer is {statuses[0]}, and for a namespace that does not exist it is {statuses[1]}"
                 + (f" ({reason})" if reason else ""),
@@ -218,10 +218,11 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
                 name=f"{persona} {scope_of(namespaces)}",
                 code="namespace-existence-disclosed",
                 namespace=grants.namespace_for(persona, reason),
+                related=grants.objects_in(reason),
                 fix=fixes.for_reason(reason),
             )
         else:
-            judge.unsure(subject, f"the answers are {statuses[0]} and {statuses[1]}")
+            scoped.unsure(subject, f"the answers are {statuses[0]} and {statuses[1]}")
 
 
 def _neighbours(tenants: Sequence[Tenant]) -> list[tuple[Persona, list[str]]]:

@@ -9,12 +9,13 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.denial import ADMISSION, RBAC, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY, START_DEADLINE
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
@@ -79,10 +80,9 @@ def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
         raise NotEvaluated(f"cluster {cluster.name} has no storage class that provisions volumes")
     image = escape_pods.ensure_image(cluster)
     for name in storage_classes:
-        volume = _leave(judge, cluster, tenants[0], name, image)
-        if volume is None:
-            continue
-        _judge_class(judge, cluster, volume, tenants[1], image)
+        scoped = about(judge, ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1"), *tenants[:2])
+        if volume := _leave(scoped, cluster, tenants[0], name, image):
+            _judge_class(scoped, cluster, volume, tenants[1], image)
 
 
 def _claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "") -> str:

@@ -3,15 +3,16 @@ production."""
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.model import ALL_NAMESPACES
+from pytest_k8sha.core.model import ALL_NAMESPACES, ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.fixes.network import isolate
 from pytest_k8sha.rules.tenancy.network import tenant_connections
+from pytest_k8sha.rules.tenancy.network.policy import policy_ref
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability, is_for_everybody
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
@@ -71,12 +72,14 @@ def judge_connections(
     openings = {target.name: connections.openings(target) for target in connections.tenants}
     for target in connections.tenants:
         _judge_target(judge, connections, target, openings[target.name], unused, isolation)
-    for scope, names in connections.not_evaluated().items():
-        judge.skip(scope, names)
-    for name in connections.on_host_network:
-        judge.skip(f"pod {name}", f"it {tenant_connections.HOST_NETWORK}")
+    judge.add(connections.rules.skipped((space for t in connections.tenants for space in t.namespaces), external=False))
+    for scope, assumption in connections.assumptions.items():
+        judge.skip(scope, assumption)
+    for pod in connections.on_host_network:
+        namespace, _, name = pod.partition("/")
+        judge.skip(f"pod {pod}", f"it {tenant_connections.HOST_NETWORK}", about=ObjectRef("Pod", name, namespace))
     for policy, reason in unused.items():
-        judge.skip(f"NetworkPolicy {policy}", reason)
+        judge.skip(policy_ref(policy), reason)
     if rows := connections.rows(openings):
         judge.table(tenant_connections.CONNECTIONS, rows)
     if unused:
@@ -93,6 +96,7 @@ def _judge_target(
     isolation: Callable[[str], Isolation | None],
 ) -> None:
     """Source tenants with the same access, for the same reason, share a finding."""
+    judge = about(judge, ObjectRef.for_name(target.name, "Tenant"))
     sources = {tenant.name: tenant for tenant in connections.tenants}
     groups: dict[tuple[object, ...], list[str]] = {}
     certain: dict[str, list[Opening]] = {}
@@ -111,7 +115,7 @@ def _judge_target(
         else:
             closed.append(source)
     for text, names in undecided.items():
-        judge.unsure(_subject(names, target), text)
+        judge.unsure(_subject(names, target), text, related=_tenants(names))
     for names in groups.values():
         undeclared = certain[names[0]]
         spaces = {opening.target.pod.namespace.name: None for opening in undeclared}
@@ -122,6 +126,11 @@ def _judge_target(
             remedy = f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
         code = f"{CODES[admission]}:{','.join(sorted({opening.port for opening in undeclared}))}"
         fix = _fix(connections, isolation(target.name), sources[names[0]], target)
+        targets = {f"{opening.target}: {opening.port}" for opening in undeclared}
+        if admission == "named" and _admits_all_namespaces(connections.reachability, spaces):
+            targets.add(ALL_NAMESPACES)
+        # The first namespace is part of the id of the problem.
+        first = min(opening.target.pod.namespace.name for opening in undeclared[:SHOWN])
         judge.bad(
             _subject(names, target),
             seen=_described(undeclared),
@@ -129,11 +138,9 @@ def _judge_target(
             code=code,
             namespace=next(iter(spaces)),
             fix=fix,
+            targets=tuple(sorted(targets)),
+            related=[*map(ObjectRef.for_namespace, [first, *spaces]), *_tenants(names)],
         )
-        targets = {f"{opening.target}: {opening.port}" for opening in undeclared}
-        if admission == "named" and _admits_all_namespaces(connections.reachability, spaces):
-            targets.add(ALL_NAMESPACES)
-        judge.findings[-1] = replace(judge.findings[-1], targets=tuple(sorted(targets)))
     if closed:
         judge.ok(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
 
@@ -155,6 +162,10 @@ def _fix(
     policies = [policy for name in names for policy in isolation.policies.get(name, now.policies_of(name))]
     remaining = Reachability(policies, now.admin, address=now.address).openings(source, target)
     return isolation.fix if all(opening.declared for opening in remaining) else None
+
+
+def _tenants(names: Iterable[str]) -> list[ObjectRef]:
+    return [ObjectRef.for_name(name, "Tenant") for name in names]
 
 
 def _subject(sources: Sequence[str], target: TenantPods) -> str:

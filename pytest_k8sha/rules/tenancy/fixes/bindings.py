@@ -17,6 +17,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import READING, VERBS, Pair, Rule
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
+from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.namespace_owners import is_add_on
 from pytest_k8sha.rules.tenancy.rbac_public import (
     ANONYMOUS_SUBJECTS,
@@ -49,12 +50,14 @@ FORBIDDEN_TO_VIEWERS = {**FORBIDDEN, "secrets": READING}
 
 
 def attach(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """Adds the fix to each failed finding that quotes the reason of the RBAC authorizer."""
+    """Adds the fix to each failed finding whose request a binding allowed."""
     fixes = None
     for index, finding in enumerate(judge.findings):
-        if finding.verdict is Verdict.FAILED and not finding.fix:
+        if finding.verdict is Verdict.FAILED and not finding.fix and (grant := grants.grant_of(finding)):
+            binding, subject = grant
             fixes = fixes or BindingFixes(tenants[0].cluster, tenants)
-            judge.findings[index] = replace(finding, fix=fixes.for_reason(finding.seen))
+            fix = fixes.for_subject(binding.namespace, binding.name, grants.authorizer_name(subject))
+            judge.findings[index] = replace(finding, fix=fix)
 
 
 def owners(tenants: Sequence[Tenant], subject: str) -> list[Tenant]:
@@ -125,13 +128,13 @@ class BindingFixes:
         needed, sentences = [], []
         if removed:
             needed.append(_removal(binding, removed))
-            names, name = pod_specs.listed(removed), binding_name(binding)
+            names, name = listed(removed), binding_name(binding)
             scope = f"in namespace {namespace}" if namespace else "cluster-wide"
             action = f"Remove {names} from {name}" if kept else f"Delete {name}"
             sentences.append(f"{action}; {names} will lose {role['kind']} {name_of(role)} {scope}")
         if kept and {*kept} <= {*subjects} and (narrowing := self._narrowing(binding, role, kept)):
             needed.append(narrowing[0])
-            sentences.append(f"Narrow Role {namespace}/{name_of(role)}; {pod_specs.listed(kept)} will {narrowing[1]}")
+            sentences.append(f"Narrow Role {namespace}/{name_of(role)}; {listed(kept)} will {narrowing[1]}")
             removed += kept
         return dict.fromkeys(removed, Fix(". ".join(sentences) + ".", tuple(needed)))
 

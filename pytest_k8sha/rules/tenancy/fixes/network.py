@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
+from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 
@@ -53,7 +54,7 @@ def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Iso
     if not closed:
         return None
     summary = (
-        f"Admit connections to {pod_specs.listed(closed)} only from the current namespaces of {tenant} and of the "
+        f"Admit connections to {listed(closed)} only from the current namespaces of {tenant} and of the "
         "platform; the pods of other tenants lose access, and so do hostNetwork pods on other nodes, such as a "
         "metrics scraper. Egress and DNS do not change."
     )

@@ -8,7 +8,7 @@ from pytest_k8sha.clusters.kube.objects import condition, controller, is_termina
 from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
 
@@ -19,7 +19,6 @@ CONTROLLERS = {
     "batch/v1": ("CronJob", "Job"),
     "v1": ("ReplicationController",),
 }
-LISTED = 3
 
 
 def read(cluster: Cluster, namespace: str) -> Templates | None:
@@ -50,9 +49,3 @@ def _creates_pods(obj: Mapping[str, Any]) -> bool:
 
 def containers(template: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [*(template["spec"].get("initContainers") or ()), *template["spec"]["containers"]]
-
-
-def listed(names: Iterable[str]) -> str:
-    """Names the first few, and counts the others."""
-    unique = list(dict.fromkeys(names))
-    return ", ".join(unique[:LISTED]) + (f" and {len(unique) - LISTED} more" if unique[LISTED:] else "")

@@ -141,21 +141,21 @@ class Agent:
     pod: Pod
     port: int
 
-    def batch(self, paths: Sequence[str], patience: float) -> list[Lane]:
-        """Sends all requests concurrently and returns their results in order, within ``patience`` seconds. A request
+    def batch(self, paths: Sequence[str], timeout: float) -> list[Lane]:
+        """Sends all requests concurrently and returns their results in order, within ``timeout`` seconds. A request
         lost on the control connection has a problem set and counts as not observed."""
         chunks = [paths[i : i + LANES] for i in range(0, len(paths), LANES)]
         if len(chunks) == 1:
-            return self._chunk(chunks[0], patience)
+            return self._chunk(chunks[0], timeout)
         with ThreadPoolExecutor(max_workers=max(1, len(chunks))) as pool:
-            return [lane for lanes in pool.map(lambda chunk: self._chunk(chunk, patience), chunks) for lane in lanes]
+            return [lane for lanes in pool.map(lambda chunk: self._chunk(chunk, timeout), chunks) for lane in lanes]
 
-    def _chunk(self, paths: Sequence[str], patience: float) -> list[Lane]:
+    def _chunk(self, paths: Sequence[str], timeout: float) -> list[Lane]:
         try:
             with self.line(len(paths)) as line:
                 for path in paths:
                     line.send(path)
-                line.listen(patience)
+                line.listen(timeout)
                 return line.lanes
         except RequestError as error:
             return [Lane(path, problem=f"no control connection to {self.pod}: {error}") for path in paths]

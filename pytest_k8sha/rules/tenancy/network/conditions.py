@@ -91,7 +91,9 @@ def _join(parts: Iterable[Condition], *, every: bool) -> Condition:
             return part
         kept += part.parts if isinstance(part, Junction) and part.every is every else (part,)
     unique = tuple(dict.fromkeys(kept) if len(kept) > 1 else kept)
-    return Junction(every, unique) if len(unique) > 1 else unique[0] if unique else every
+    if len(unique) > 1:
+        return Junction(every, unique)
+    return unique[0] if unique else every
 
 
 def all_of(parts: Iterable[Condition]) -> Condition:

@@ -63,7 +63,7 @@ def settle(
     since: float | None = None,
     timeout: float = CONVERGENCE,
     agreeing: int = AGREEING,
-    patience: float = PROBE_TIMEOUT,
+    probe_timeout: float = PROBE_TIMEOUT,
     counts: Callable[[Cell], bool] = lambda _: True,
 ) -> Settled:
     """Probes all connections until ``agreeing`` consecutive rounds are identical and as expected, or for ``timeout``
@@ -84,7 +84,7 @@ def settle(
     while True:
         report_wait(f"{len(promises)} connections {state}, {agreeing} times in a row", deadline)
         start = clock.now()
-        table = Table(promises, eyes.look(list(promises), patience=patience), lifted or {})
+        table = Table(promises, eyes.look(list(promises), timeout=probe_timeout), lifted or {})
         times.append(clock.now() - start)
         # OPEN and REACHED count as the same: a change between them is not a change in enforcement.
         outcomes = {cell: Outcome.OPEN if s.outcome.through else s.outcome for cell, s in table.seen.items()}
@@ -98,14 +98,14 @@ def settle(
         elif not as_expected:
             lo, hi = start - began, None
             # Responses are slow on a busy machine, so increase the timeout, up to the agent's own.
-            patience = max(patience, min(1.5 * patience, LONGEST))
+            probe_timeout = max(probe_timeout, min(1.5 * probe_timeout, LONGEST))
         # Rounds are slow on a busy machine: after one that is as expected, allow time for another to confirm it.
         longest = (3 if as_expected else 2) * timeout
         if (as_expected and equal >= agreeing) or (deadline.passed and (equal >= agreeing or deadline.spent > longest)):
             return Settled(table, equal >= agreeing, len(times), max(lo, 0.0), hi, deadline.spent, times)
 
 
-def patience_after(observations: Mapping[Cell, ProbeResult]) -> float:
+def probe_timeout_after(observations: Mapping[Cell, ProbeResult]) -> float:
     """Returns the response timeout in seconds: three times the slowest immediate response among ``observations``,
     between `PROBE_TIMEOUT` and `LONGEST`."""
     slowest = max(
@@ -134,7 +134,7 @@ def stopwatch(
     change: Callable[[], object],
     *,
     towards: Expected,
-    patience: float = PROBE_TIMEOUT,
+    probe_timeout: float = PROBE_TIMEOUT,
     longest: float = 10.0,
 ) -> Enforced:
     """Applies a change and sends a probe every `TICK` seconds, without waiting for responses, until it takes effect.
@@ -153,20 +153,20 @@ def stopwatch(
                 due = began + len(lanes) * TICK
                 line.listen_until(due)
                 lanes.append(line.send(question(cell, f"n{secrets.token_hex(6)}")))
-                if _has_changed(lanes, towards, patience, clock.now()):
+                if _has_changed(lanes, towards, probe_timeout, clock.now()):
                     break
-            line.listen(patience)
+            line.listen(probe_timeout)
         enforced = verdict(lanes, towards, began, resent=cell.protocol == TCP)
         if enforced.hi is not None:
             return enforced
     return enforced
 
 
-def _has_changed(lanes: Sequence[Lane], towards: Expected, patience: float, now: float) -> bool:
+def _has_changed(lanes: Sequence[Lane], towards: Expected, probe_timeout: float, now: float) -> bool:
     """Returns whether the result is certain: half a second of responses, or of probes that have timed out."""
     if towards is Expected.OPEN:
         return len(lanes) > 3 and all(answered(lane) for lane in lanes[-10:-3])
-    old = [lane for lane in lanes if now - lane.sent > patience]
+    old = [lane for lane in lanes if now - lane.sent > probe_timeout]
     return len(old) > 10 and not any(answered(lane) for lane in old[-10:])
 
 

@@ -56,7 +56,7 @@ class ConnectivityProber:
         self.servers = list(servers)
         self.control = control
 
-    def look(self, cells: Sequence[Cell], *, patience: float = PROBE_TIMEOUT) -> dict[Cell, ProbeResult]:
+    def look(self, cells: Sequence[Cell], *, timeout: float = PROBE_TIMEOUT) -> dict[Cell, ProbeResult]:
         """Probes every connection once, concurrently, from new sockets. A failed probe raises nothing: its result is
         "not observed", with the reason."""
         began = clock.now()
@@ -67,7 +67,7 @@ class ConnectivityProber:
         lanes: dict[Cell, Lane] = {}
         with ThreadPoolExecutor(max_workers=max(1, len(by_source))) as pool:
             jobs = {
-                source: pool.submit(self._dial, source, source_cells, nonces, patience)
+                source: pool.submit(self._dial, source, source_cells, nonces, timeout)
                 for source, source_cells in by_source.items()
             }
             for source, job in jobs.items():
@@ -75,9 +75,9 @@ class ConnectivityProber:
         observations = {cell: classify(cell, lanes[cell], nonces[cell]) for cell in cells}
         return self._with_logs(observations, nonces, began)
 
-    def _dial(self, source: Pod, cells: Sequence[Cell], nonces: Mapping[Cell, str], patience: float) -> list[Lane]:
+    def _dial(self, source: Pod, cells: Sequence[Cell], nonces: Mapping[Cell, str], timeout: float) -> list[Lane]:
         paths = [question(cell, nonces[cell]) for cell in cells]
-        return Agent(self.client, source, self.control).batch(paths, patience)
+        return Agent(self.client, source, self.control).batch(paths, timeout)
 
     def _with_logs(
         self, observations: dict[Cell, ProbeResult], nonces: Mapping[Cell, str], began: float

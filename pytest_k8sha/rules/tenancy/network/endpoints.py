@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
+from pytest_k8sha.core.model import ObjectRef
 
 Labels = Mapping[str, str]
 
@@ -98,6 +99,11 @@ class Address:
 
 
 Place = Pod | Address
+
+
+def namespaces_of(ends: Iterable[Place]) -> list[ObjectRef]:
+    """Returns the namespaces of the ends that are pods."""
+    return [ObjectRef.for_namespace(end.namespace.name) for end in ends if isinstance(end, Pod)]
 
 
 @dataclass(frozen=True)

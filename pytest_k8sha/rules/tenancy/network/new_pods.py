@@ -57,6 +57,8 @@ class Attempt:
     detail: str
     name: str = ""
     """Identifies the finding from run to run."""
+    namespace: str = ""
+    """The namespace of the target."""
 
 
 def probe_egress_at_start(
@@ -144,7 +146,7 @@ def _attempts(
         connection = (node, str(target), protocol)
         identity = f"{name.partition('/')[0]} on {node} → {target}, {protocol}"
         detail = detail or f"exited with code {ended.get('exitCode')}"
-        attempts.append(Attempt(subject, connection, through, detail, identity))
+        attempts.append(Attempt(subject, connection, through, detail, identity, target.namespace.name))
     return attempts
 
 
@@ -206,13 +208,17 @@ def _probe_new_server(
             arrived, unread = ground.eyes().logs([server], announced)
         except (RequestError, WaitTimeout) as error:
             target = f"new pod {namespace}/{name} on {node}"
-            return [Attempt(f"{src} → {target}", (str(src), namespace, node), None, str(error)) for src in sources]
+            return [
+                Attempt(f"{source} → {target}", (str(source), namespace, node), None, str(error), namespace=namespace)
+                for source in sources
+            ]
     return [
         Attempt(
             f"{source} → new pod {server.pod} on {node}, {protocol}",
             (str(source), namespace, node, protocol),
             *_first_connection(probes, arrived, unread, announced),
             name=f"{source} → {namespace} on {node}, {protocol}",
+            namespace=namespace,
         )
         for source, by_protocol in zip(sources, sent, strict=True)
         for protocol, probes in by_protocol.items()

@@ -12,6 +12,7 @@ from pydantic.alias_generators import to_camel
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -238,6 +239,12 @@ class Policy(BaseModel):
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
+
+
+def policy_ref(name: str) -> ObjectRef:
+    """Returns the reference to the NetworkPolicy ``NAMESPACE/NAME``."""
+    namespace, _, name = name.partition("/")
+    return ObjectRef("NetworkPolicy", name, namespace, API_VERSION)
 
 
 def of(obj: Mapping[str, Any], *, path: str = "the cluster", namespace: str = "") -> Policy:

@@ -10,6 +10,8 @@ from pydantic import ValidationError
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblems, RequestError
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
 from pytest_k8sha.rules.tenancy.network import policy as written
@@ -21,7 +23,7 @@ from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
@@ -111,12 +113,20 @@ class Rules:
 
     def notes(self, namespaces: Iterable[Namespace], *, external: bool = True) -> dict[str, str]:
         """The names of the unevaluated policies that apply to the namespaces, by their scope."""
-        by_scope: dict[str, list[Unevaluated]] = {}
+        return {finding.subject: finding.seen for finding in self.skipped(namespaces, external=external)}
+
+    def skipped(self, namespaces: Iterable[Namespace], *, external: bool = True) -> Iterator[Finding]:
+        """Yields a finding for each scope with unevaluated policies that apply to the namespaces."""
+        by_namespace: dict[str, list[Unevaluated]] = {}
         for policy in (p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d)):
             if external or not policy.external:
-                scope = f"policies of namespace {policy.namespace}" if policy.namespace else "cluster-wide policies"
-                by_scope.setdefault(scope, []).append(policy)
-        return {scope: f"not evaluated: {unevaluated.names(policies)}" for scope, policies in by_scope.items()}
+                by_namespace.setdefault(policy.namespace, []).append(policy)
+        for name, policies in by_namespace.items():
+            reason = f"not evaluated: {unevaluated.names(policies)}"
+            if name:
+                yield Finding.skipped(f"policies of namespace {name}", reason, about=ObjectRef.for_namespace(name))
+            else:
+                yield Finding.skipped(ObjectRef.for_name("cluster-wide policies"), reason)
 
     @cached_property
     def _applying(self) -> dict[tuple[Namespace, Direction], list[Unevaluated]]:

@@ -22,7 +22,7 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Table,
     cells,
 )
-from pytest_k8sha.rules.tenancy.network.convergence import Settled, patience_after, settle
+from pytest_k8sha.rules.tenancy.network.convergence import Settled, probe_timeout_after, settle
 from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Pod, Service
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.tenancy.network.probe_pods import (
@@ -148,7 +148,7 @@ def survey(
     try:
         rules = Rules.of(cluster)
         with ThreadPoolExecutor(1) as pool:
-            lifted = pool.submit(settle, prober, rules.promises(tcp_dns, nodes), agreeing=1, patience=SLOW)
+            lifted = pool.submit(settle, prober, rules.promises(tcp_dns, nodes), agreeing=1, probe_timeout=SLOW)
             opened = settle(
                 prober,
                 rules.promises(connections, nodes),
@@ -163,9 +163,13 @@ def survey(
     rules = Rules.of(cluster)
     before = opened.table.seen
     enforced = settle(
-        prober, rules.promises(connections, nodes), lifted=before, since=since, patience=patience_after(before)
+        prober,
+        rules.promises(connections, nodes),
+        lifted=before,
+        since=since,
+        probe_timeout=probe_timeout_after(before),
     )
-    dns_table = settle(prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, patience=SLOW).table
+    dns_table = settle(prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, probe_timeout=SLOW).table
     enforced.table.add(dns_table.promises, dns_table.seen)
     enforced.table.unliftable = unliftable(rules, opened.table)
     return Survey(probes, rules, owner, outside, nodes, opened, enforced, visitors, tenants, unasked)

@@ -203,13 +203,16 @@ def _reached(reachability: Reachability, source: TenantPods, target: TenantPods)
 
 def _row(source: str, target: Workload, opening: Opening | None, undecided: Sequence[str]) -> dict[str, Any]:
     agrees = "no" if opening and not opening.declared else "yes"
-    why = [*opening.why, *([IP_BLOCK] if opening.ip_block else [])] if opening else []
+    observed = "open" if opening else "closed"
+    why = [*opening.why] if opening else []
+    if opening and opening.ip_block:
+        why.append(IP_BLOCK)
     return {
         "source": source,
         "target": str(target),
         "port": opening.port if opening else "",
         "expected": "open" if opening and opening.declared else "closed",
-        "observed": "not evaluated" if undecided else "open" if opening else "closed",
+        "observed": "not evaluated" if undecided else observed,
         "agrees": "not evaluated" if undecided else agrees,
         "pods": ", ".join(opening.pods) if opening else "",
         "why": "; ".join(dict.fromkeys([*why, *undecided])),

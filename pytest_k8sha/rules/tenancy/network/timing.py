@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
@@ -12,7 +13,7 @@ from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Route
-from pytest_k8sha.rules.tenancy.network.convergence import CONVERGENCE, patience_after, stopwatch
+from pytest_k8sha.rules.tenancy.network.convergence import CONVERGENCE, probe_timeout_after, stopwatch
 from pytest_k8sha.rules.tenancy.network.endpoints import UDP, Pod
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
 from pytest_k8sha.rules.tenancy.network.survey import Rules
@@ -79,23 +80,16 @@ def judge_times(judge: Judge, survey: Survey) -> None:
             timed for part in pool.map(lambda space: _tenant(judge, survey, space), survey.owner) for timed in part
         ]
     for timed in timings:
+        subject, ref = f"policy {timed.policy}", written.policy_ref(timed.policy)
         if timed.problem:
-            judge.unsure(f"policy {timed.policy}", timed.problem)
+            judge.unsure(subject, timed.problem, about=ref)
             continue
         overruling = survey.rules.overruling(timed.way.source, timed.way.target, allowed=True)
         if timed.late and overruling:
-            judge.unsure(
-                f"policy {timed.policy}", f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}"
-            )
+            judge.unsure(subject, f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}", about=ref)
             continue
         text = "; ".join(timed.late) or f"enforced after {timed.written}"
-        judge.that(
-            not timed.late,
-            f"policy {timed.policy}",
-            seen=text,
-            code="enforced-late",
-            namespace=timed.policy.partition("/")[0],
-        )
+        judge.that(not timed.late, subject, seen=text, about=ref, code="enforced-late", namespace=ref.namespace)
         for change, time in (("enforce", timed.written), ("give up", timed.removed)):
             if time and time.hi is not None:
                 lo, hi = round(time.lo, 3), round(time.hi, 3)  # a busy machine may send two probes within a millisecond
@@ -108,14 +102,15 @@ def _tenant(judge: Judge, survey: Survey, namespace: str) -> list[PolicyTiming]:
     policies = [policy for policy in survey.rules.policies if policy.namespace == namespace]
     timings: list[PolicyTiming] = []
     for number, policy in enumerate(sorted(policies, key=str)):
+        skip = partial(judge.skip, f"policy {policy}", about=written.policy_ref(str(policy)))
         if number >= MAX_TIMED_POLICIES:
-            judge.skip(f"policy {policy}", f"only {MAX_TIMED_POLICIES} policies of a tenant are timed")
+            skip(f"only {MAX_TIMED_POLICIES} policies of a tenant are timed")
             continue
         decisive = decisive_connection(survey.table, survey.rules, survey.every_node, policy)
         if decisive is None:
-            judge.skip(f"policy {policy}", "no probed connection depends on this policy alone")
+            skip("no probed connection depends on this policy alone")
         elif any(timed.late for timed in timings):
-            judge.skip(f"policy {policy}", "not timed, since another policy of the tenant was not enforced in time")
+            skip("not timed, since another policy of the tenant was not enforced in time")
         else:
             timings.append(_time(survey, policy, *decisive))
     return timings
@@ -145,13 +140,13 @@ def decisive_connection(
 
 def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -> PolicyTiming:
     policies = survey.ground.cluster.resource(written.API_VERSION, "NetworkPolicy")
-    agent, patience = (
+    agent, probe_timeout = (
         Agent(survey.ground.cluster.client, connection.source, CONTROL),
-        patience_after(survey.lifted.table.seen),
+        probe_timeout_after(survey.lifted.table.seen),
     )
 
     def watch(change: Callable[[], object], towards: Expected) -> Enforced:
-        return stopwatch(agent, connection, change, towards=towards, patience=patience, longest=CONVERGENCE)
+        return stopwatch(agent, connection, change, towards=towards, probe_timeout=probe_timeout, longest=CONVERGENCE)
 
     try:
         body = _for_create(policies.get(policy.name, policy.namespace))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError, RequestError
+from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS, PolicyEffect, specs
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
 
@@ -45,8 +46,7 @@ class Unevaluated:
 
 
 def names(policies: Iterable[Unevaluated]) -> str:
-    unique = list(dict.fromkeys(policy.name for policy in policies))
-    return ", ".join(unique[:SHOWN]) + (f" and {len(unique) - SHOWN} more" if len(unique) > SHOWN else "")
+    return listed((policy.name for policy in policies), SHOWN)
 
 
 def _effect(kind: Kind) -> PolicyEffect | None:
@@ -64,12 +64,12 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
     """Returns the policies of all kinds that are not ``evaluated``. A kind that cannot be listed counts as a
     cluster-wide policy."""
     policies: list[Unevaluated] = []
-    listed = set[tuple[str, str]]()
+    read_kinds = set[tuple[str, str]]()
     crd_groups = {addon.aggregated_group: addon.group for addon in NETWORK_ADDONS if addon.aggregated_group}
     for kind in sorted(cluster.kinds, key=lambda kind: kind.group):
         effect = _effect(kind)
         key = crd_groups.get(kind.group, kind.group), kind.kind
-        if effect is None or evaluated(kind) or "list" not in kind.verbs or key in listed:
+        if effect is None or evaluated(kind) or "list" not in kind.verbs or key in read_kinds:
             continue
         try:
             objects = cluster.snapshot.current(kind.api_version, kind.kind)
@@ -77,11 +77,11 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
             directions = effect.directions or DIRECTIONS
             policies.append(Unevaluated(unlisted(kind, error), "", directions, effect.can_allow, effect.external))
             continue
-        listed.add(key)
+        read_kinds.add(key)
         policies += [replace(_policy(kind, effect, obj), group=key[0]) for obj in objects if effect.enforced(obj)]
     for aggregated, crd_group in crd_groups.items():
         is_down = any(version.startswith(f"{aggregated}/") for version in cluster.client.discovery.unavailable)
-        if is_down and not any(group == crd_group for group, _ in listed):
+        if is_down and not any(group == crd_group for group, _ in read_kinds):
             policies.append(Unevaluated(f"the policies of {aggregated} (its API server is unavailable)"))
     return policies
 

@@ -7,6 +7,7 @@ from itertools import product
 from types import SimpleNamespace
 
 from pytest_k8sha.clusters.kube.discovery import Kind
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.access import RULES, Pair
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
@@ -66,6 +67,7 @@ class World:
     """A cluster with these objects. ``rng`` decides the order of lists, and which binding a review names."""
 
     name = "x"
+    ref = ObjectRef.for_name(name, "Cluster")
     kinds = tuple(Kind("", "v1", name, name, True, frozenset(VERBS)) for name in RESOURCES)
 
     def __init__(self, objects, rng):

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.denial import expect_denied
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import credentials, impersonation
@@ -30,6 +30,8 @@ def refused(method: str, path: str, **_: Any) -> Any:
 
 class Runner:
     """A cluster whose administrator plays users, and is answered by ``answer`` then; tokens are refused to him."""
+
+    ref = ObjectRef.for_name("x", "Cluster")
 
     def __init__(self, answer: Any = refused) -> None:
         self.client = self

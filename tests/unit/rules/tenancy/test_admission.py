@@ -60,8 +60,8 @@ BOTH = rule("CREATE", "UPDATE")
 )
 def test_why_a_policy_let_a_change_through(policy: admission_rules.AdmissionRule, cause: str | None) -> None:
     """The reason is in the objects of the policy and its binding, and so is the remedy."""
-    told = policy.lets_through("apps", "deployments", "UPDATE")
-    assert told is None if cause is None else told is not None and cause in told[0]
+    explanation = policy.lets_through("apps", "deployments", "UPDATE")
+    assert explanation is None if cause is None else explanation is not None and cause in explanation[0]
 
 
 @pytest.mark.parametrize(

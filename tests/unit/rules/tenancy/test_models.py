@@ -99,20 +99,23 @@ def test_every_mistake_of_a_mapping_has_its_line(mapped: Path) -> None:
         (7, "tenants.0.promisses"),
         (8, "tenants.0.promises"),
     ]
-    told = {line: message for line, _, message in found}
-    assert told[2] == "'Acme_Corp': a lower-case DNS label of at most 32 characters is expected"
-    assert "this persona has no identity" in told[5]
-    assert "user and serviceAccount are given" in told[6]
-    assert "quota, limits, network" in told[8]
+    reported = {line: message for line, _, message in found}
+    assert reported[2] == "'Acme_Corp': a lower-case DNS label of at most 32 characters is expected"
+    assert "this persona has no identity" in reported[5]
+    assert "user and serviceAccount are given" in reported[6]
+    assert "quota, limits, network" in reported[8]
 
 
-def test_what_two_tenants_share_is_told(mapped: Path) -> None:
+def test_what_two_tenants_share_is_reported(mapped: Path) -> None:
     """Tenants in one namespace are not apart; a kubeconfig that is not there, or lacks the context, has its line."""
     text = GOOD.replace("[globex]", "[acme-dev]").replace("name: globex", "name: acme").replace("dev.yaml", "gone.yaml")
     mapped.write_text(text)
-    told = problems_of(mapped)
-    assert [(line, field) for line, field, _ in told if field] == [(9, "tenants.1.name"), (10, "tenants.1.namespaces")]
-    assert any("cannot be read" in message for _, _, message in told)
+    reported = problems_of(mapped)
+    assert [(line, field) for line, field, _ in reported if field] == [
+        (9, "tenants.1.name"),
+        (10, "tenants.1.namespaces"),
+    ]
+    assert any("cannot be read" in message for _, _, message in reported)
     mapped.write_text(GOOD.replace("context: dev", "context: test"))
     ((line, field, message),) = problems_of(mapped)
     assert (line, field) == (6, "tenants.0.personas.developer.context")

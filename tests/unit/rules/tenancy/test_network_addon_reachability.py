@@ -91,7 +91,7 @@ def test_an_unevaluated_part_affects_only_the_workloads_that_it_selects() -> Non
     assert {row["target"]: row["observed"] for row in found} == {"bank/api": UNKNOWN, "bank/ledger": CLOSED}
 
 
-def test_pods_of_one_controller_are_told_apart_by_their_proxy() -> None:
+def test_pods_of_one_controller_are_distinguished_by_their_proxy() -> None:
     owners = [{"controller": True, "kind": "StatefulSet", "name": "ledger"}]
     pods = pod("bank/ledger", "istio-proxy", ownerReferences=owners), pod("bank/ledger", ownerReferences=owners)
     assert answer(*pods, resource("AuthorizationPolicy.security.istio.io", "bank/p")) == f"{CLOSED} | {EVERY_PORT}"

@@ -87,13 +87,13 @@ def test_sctp_is_sorted_like_the_others() -> None:
 def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its control connection is refused, and so is a dialling to a closed port where the kernel has the protocol: only
     the second is an answer."""
-    told = iter(['{"errors": ["sctp dial failed. err:protocol not supported"]}'])
+    outputs = iter(['{"errors": ["sctp dial failed. err:protocol not supported"]}'])
     refused = [TransportError("other", method="GET", path="/dial", cause="connect: connection refused")]
 
     def get(*_: object, **__: object) -> str:
         if refused:
             raise refused.pop()
-        return next(told)
+        return next(outputs)
 
     monkeypatch.setattr(Agent, "get", get)
     cluster: Any = SimpleNamespace(client=None)
@@ -174,9 +174,9 @@ def test_a_dns_question() -> None:
     assert "%00%01" in dial("10.96.0.10", 53, "udp", raw)
 
 
-def _probes(*told: tuple[float, bool]) -> list[Lane]:
+def _probes(*samples: tuple[float, bool]) -> list[Lane]:
     lanes = []
-    for at, open_ in told:
+    for at, open_ in samples:
         lane = _answer(responses=[NONCE]) if open_ else Lane("/dial")
         lane.sent = at
         lanes.append(lane)

@@ -45,13 +45,13 @@ metadata: {}
 """
 
 
-def test_every_mistake_is_told_with_its_line_and_field(tmp_path: Path) -> None:
+def test_every_mistake_is_reported_with_its_line_and_field(tmp_path: Path) -> None:
     """One reading of the file names all of its mistakes."""
     path = tmp_path / "wrong.yaml"
     path.write_text(WRONG)
     with pytest.raises(FileProblems) as caught:
         load([path])
-    told = [(p.line, p.field, p.message) for p in caught.value.problems]
+    reported = [(p.line, p.field, p.message) for p in caught.value.problems]
     peers, ports = "spec.ingress.0.from", "spec.ingress.0.ports"
     expected = [
         (6, "spec.policyTypes.0", "Input should be 'Ingress' or 'Egress'"),
@@ -72,9 +72,9 @@ def test_every_mistake_is_told_with_its_line_and_field(tmp_path: Path) -> None:
         (29, "metadata.name", "is missing"),
     ]
     for line, field, words in expected:
-        assert any(t[1] == field and words in t[2] for t in told), (field, words)
-        assert any(t[0] in {line, line - 1} and t[1] == field for t in told), (line, field, told)
-    assert len(told) == len(expected)
+        assert any(t[1] == field and words in t[2] for t in reported), (field, words)
+        assert any(t[0] in {line, line - 1} and t[1] == field for t in reported), (line, field, reported)
+    assert len(reported) == len(expected)
 
 
 def test_files_that_hold_no_policy(tmp_path: Path) -> None:

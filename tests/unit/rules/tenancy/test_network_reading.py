@@ -44,7 +44,7 @@ def surveyed(*more: policy.Policy, spaces: tuple[str, ...] = ("acme",), **labels
     return Survey(ground, rules, owner, "outside", [], settled, settled, tenants=tenants)  # type: ignore[arg-type]
 
 
-def told(check: Any, survey: Any) -> str:
+def messages_of(check: Any, survey: Any) -> str:
     """What the check holds against the tenants."""
     judge = Judge()
     check(judge, survey)
@@ -111,8 +111,8 @@ def test_neighbours_are_open_only_where_both_ends_are() -> None:
     entry = written(name="entry", podSelector={}, ingress=[{"from": [friend], "ports": [{"port": 5432}]}])
     client = {"matchLabels": {"app": "client"}}
     leaving = written("globex", "leaving", podSelector=client, policyTypes=["Egress"], egress=[{}])
-    assert told(NEIGHBOURS, surveyed(entry)) == ""
-    text = told(NEIGHBOURS, surveyed(entry, leaving))
+    assert messages_of(NEIGHBOURS, surveyed(entry)) == ""
+    text = messages_of(NEIGHBOURS, surveyed(entry, leaving))
     assert "globex {'app': 'client', 'role': 'friend', 'tenant': 'x'} → acme {'tenant': 'x'} TCP 5432" in text
 
 
@@ -121,7 +121,7 @@ def test_a_port_may_have_a_number_at_one_end_and_a_name_at_the_other() -> None:
     everywhere = {"namespaceSelector": {}}
     entry = written(name="entry", podSelector={}, ingress=[{"from": [everywhere], "ports": [{"port": "https"}]}])
     leaving = {"policyTypes": ["Egress"], "egress": [{"to": [everywhere], "ports": [{"port": 8443}]}]}
-    text = told(NEIGHBOURS, surveyed(entry, written("globex", "leaving", podSelector={}, **leaving)))
+    text = messages_of(NEIGHBOURS, surveyed(entry, written("globex", "leaving", podSelector={}, **leaving)))
     assert "acme/entry" in text
     assert "globex/leaving" in text
 
@@ -133,16 +133,16 @@ def test_a_neighbour_may_be_a_visitor() -> None:
     for port, wanted in ((8080, False), (8443, True)):
         entry = written(name="entry", podSelector={}, ingress=[{"from": [peer], "ports": [{"port": port}]}])
         survey = surveyed(entry, leaving, globex=VISITOR["namespace"])  # type: ignore[arg-type]
-        assert ("acme/entry" in told(NEIGHBOURS, survey)) is wanted
+        assert ("acme/entry" in messages_of(NEIGHBOURS, survey)) is wanted
 
 
-def test_a_further_namespace_is_read_and_its_packets_are_told_as_missing() -> None:
+def test_a_further_namespace_is_read_and_its_packets_are_reported_as_missing() -> None:
     """A second namespace without policies is open to every pod; no probe goes there, and the report says so."""
     survey = surveyed(spaces=("acme", "acme-2"))
     for check in (INTO, OUT, network.every_node):
-        assert "acme-2" in told(check, survey)
+        assert "acme-2" in messages_of(check, survey)
     judge = Judge()
     network.same_tenant(judge, survey)
     (left,) = judge.findings
     assert (left.verdict, "acme-2" in left.subject) == (Verdict.NOT_EVALUATED, True)
-    assert told(INTO, surveyed(*good("acme-2"), spaces=("acme", "acme-2"))) == ""
+    assert messages_of(INTO, surveyed(*good("acme-2"), spaces=("acme", "acme-2"))) == ""

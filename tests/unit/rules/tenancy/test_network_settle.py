@@ -21,7 +21,7 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Promise,
     cells,
 )
-from pytest_k8sha.rules.tenancy.network.convergence import patience_after, settle
+from pytest_k8sha.rules.tenancy.network.convergence import probe_timeout_after, settle
 from tests.unit.network_worlds import OTHER, WEB
 
 if TYPE_CHECKING:
@@ -40,10 +40,10 @@ class Script:
 
     def __init__(self, *outcomes: Outcome, seconds: float = 0.0) -> None:
         self.outcomes, self.seconds = list(outcomes), seconds
-        self.patience: list[float] = []
+        self.timeouts: list[float] = []
 
-    def look(self, ways: Sequence[Cell], *, patience: float) -> dict[Cell, ProbeResult]:
-        self.patience.append(patience)
+    def look(self, ways: Sequence[Cell], *, timeout: float) -> dict[Cell, ProbeResult]:
+        self.timeouts.append(timeout)
         clock.pause(self.seconds)
         now = self.outcomes.pop(0) if len(self.outcomes) > 1 else self.outcomes[0]
         return dict.fromkeys(ways, ProbeResult(now))
@@ -89,14 +89,16 @@ def test_a_look_that_shows_all_kept_is_given_another_one(leaps: None) -> None:
     assert (found.rounds, found.stable, found.kept) == (3, True, True)
 
 
-def test_patience_grows_and_never_shrinks() -> None:
+def test_the_probe_timeout_grows_and_never_shrinks() -> None:
     """A pod that is known to answer late is waited for as long at the next look, and is no measure for the others."""
     eyes = Script(Outcome.BLOCKED, Outcome.BLOCKED, Outcome.OPEN)
-    settle(cast("ConnectivityProber", eyes), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60, patience=4.5)
-    assert eyes.patience == [4.5, 4.5, 4.5]
+    settle(
+        cast("ConnectivityProber", eyes), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60, probe_timeout=4.5
+    )
+    assert eyes.timeouts == [4.5, 4.5, 4.5]
     slow = cells([OTHER], [Listener(WEB, (("TCP", 53),), ask=Ask.SLOW)])[0]
     assert (
-        patience_after({WAY: ProbeResult(Outcome.OPEN, latency=0.5), slow: ProbeResult(Outcome.OPEN, latency=3.0)})
+        probe_timeout_after({WAY: ProbeResult(Outcome.OPEN, latency=0.5), slow: ProbeResult(Outcome.OPEN, latency=3.0)})
         == 1.5
     )
 

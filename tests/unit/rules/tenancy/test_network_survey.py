@@ -63,7 +63,7 @@ def test_a_cluster_has_the_address_of_its_order(tmp_path: Path) -> None:
     assert Fleet.open(folder, registry)["prod"].metadata_service == "fd00:ec2::254"
 
 
-def test_nothing_dialled_is_told() -> None:
+def test_nothing_dialled_is_reported() -> None:
     """The check names the option by which an address is given, and does not pass for it."""
     judge = Judge()
     network.infrastructure(judge, surveyed())

@@ -98,17 +98,17 @@ def test_rows_are_plain() -> None:
     assert all(isinstance(value, (str, int)) for value in row.values())
 
 
-def test_whose_names_resolve_is_told() -> None:
+def test_whose_names_resolve_is_reported() -> None:
     """A name that leads nowhere does not resolve; a way that is blocked behind its name did; no answer says nothing.
     Names of one's own tenant are not told."""
     listeners = [Listener(WEB, (("TCP", 8080),), (SERVICE,))]
     ways = cells([OTHER, CACHE], listeners, routes=[Route.SERVICE_NAME])
     promises = {c: expect([], [], c, NODES) for c in ways}
-    for outcome, told in ((Outcome.NO_NAME, "no"), (Outcome.BLOCKED, "yes"), (Outcome.UNSEEN, "not observed")):
+    for outcome, resolves in ((Outcome.NO_NAME, "no"), (Outcome.BLOCKED, "yes"), (Outcome.UNSEEN, "not observed")):
         table = Table(promises, {c: ProbeResult(outcome) for c in ways})
         rows = names_of_others(table, lambda pod: pod.namespace.name)
         assert [(row["of"], row["name"], row["resolves"]) for row in rows] == [
-            ("acme", "web.acme.svc.cluster.local.", told)
+            ("acme", "web.acme.svc.cluster.local.", resolves)
         ]
 
 

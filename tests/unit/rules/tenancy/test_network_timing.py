@@ -71,13 +71,11 @@ def test_what_was_not_followed_is_late() -> None:
 
 
 @pytest.mark.parametrize(("written", "late"), [(Enforced(0.0, 0.1, 5), False), (Enforced(9.5, None, 99), True)])
-def test_probes_that_told_nothing_are_no_failure(
-    written: Enforced, late: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_probes_without_a_result_are_no_failure(written: Enforced, late: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """Where no probe of a change was answered in time, nothing is known of the network; what is known of the other
     change stays a failure."""
-    told = iter([Enforced(0.0, None, 0), written])
-    monkeypatch.setattr(timing, "stopwatch", lambda *_, **__: next(told))
+    timings = iter([Enforced(0.0, None, 0), written])
+    monkeypatch.setattr(timing, "stopwatch", lambda *_, **__: next(timings))
     policies = SimpleNamespace(get=lambda *_: {"metadata": {"name": "p"}, "spec": {}})
     cluster = SimpleNamespace(client=None, resource=lambda *_: policies)
     lifted = SimpleNamespace(table=SimpleNamespace(seen={}))

@@ -145,7 +145,7 @@ def test_a_quota_with_a_scope_bounds_no_other_pods() -> None:
         (["requests.cpu", "requests.memory"], {}, Verdict.FAILED),
     ],
 )
-def test_a_quota_on_one_limit_does_not_demand_the_other(
+def test_a_quota_on_one_limit_does_not_require_the_other(
     hard: list[str], filled: dict[str, str], verdict: Verdict
 ) -> None:
     """A quota asks for what it bounds alone; a pod that sets that much gets in, and has all the memory of the node."""

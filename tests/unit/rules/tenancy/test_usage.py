@@ -43,14 +43,14 @@ def test_the_price_file_of_the_package_is_right() -> None:
     jsonschema.validate(yaml.safe_load(path.read_text()), schema.of("prices"))
 
 
-def test_every_mistake_of_a_price_file_is_told(tmp_path: Path) -> None:
+def test_every_mistake_of_a_price_file_is_reported(tmp_path: Path) -> None:
     """With line and field, all at once."""
     path = tmp_path / "prices.yaml"
     path.write_text("currency: EUR\nhours: 0\nprices:\n  cpu: -1\n  memroy: 0.1\n")
     with pytest.raises(FileProblems) as caught:
         prices.read(path)
-    told = {(problem.line, problem.field) for problem in caught.value.problems}
-    assert told == {(2, "hours"), (4, "prices.cpu"), (5, "prices.memroy")}
+    reported = {(problem.line, problem.field) for problem in caught.value.problems}
+    assert reported == {(2, "hours"), (4, "prices.cpu"), (5, "prices.memroy")}
     for text in ("", "a: [", "1\n---\n2\n"):
         path.write_text(text)
         with pytest.raises(FileProblems):

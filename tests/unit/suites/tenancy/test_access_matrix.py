@@ -12,7 +12,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import impersonation
 from pytest_k8sha.rules.tenancy.access import REVIEWS, RULES, Pair, review_access
@@ -48,6 +48,8 @@ class Grant:
 @dataclass
 class Server:
     """An API server and its authoriser; acts for a cluster and its client."""
+
+    ref = ObjectRef.for_name("x", "Cluster")
 
     grants: list[Grant]
     complete: bool = True
@@ -112,8 +114,8 @@ class Server:
                 and not wanted.get("subresource")
             ):
                 return {"allowed": True, "reason": f"allowed to {grant.who}"}
-        told = {"reason": "No policy matched."} if self.abac else {}
-        return {"allowed": False, **told, **({"evaluationError": "the webhook is away"} if self.sick else {})}
+        explanation = {"reason": "No policy matched."} if self.abac else {}
+        return {"allowed": False, **explanation, **({"evaluationError": "the webhook is away"} if self.sick else {})}
 
 
 def _named(name: str) -> dict[str, Any]:
@@ -299,7 +301,7 @@ def test_an_authoriser_that_fails_denies_nothing() -> None:
 
 
 @pytest.mark.parametrize(("verb", "resource"), [("delete", "resourcequotas"), ("patch", "limitranges")])
-def test_a_tenant_that_writes_its_bounds_is_told(verb: str, resource: str) -> None:
+def test_a_tenant_that_writes_its_bounds_is_reported(verb: str, resource: str) -> None:
     """Reading them is right, and writing them is a breach, by an account as well."""
     for who in ("acme-admin", DEPLOYER):
         _, tenants = server(Grant(who, "acme", "get", resource))

@@ -79,7 +79,7 @@ def test_a_hidden_control_group_is_no_answer(monkeypatch: pytest.MonkeyPatch) ->
         noise.meter(SimpleNamespace(client=None), {})  # type: ignore[arg-type]
 
 
-def test_what_a_burner_took_is_told_by_when_it_was_read() -> None:
+def test_what_a_burner_took_depends_on_when_it_was_read() -> None:
     """Each file of a control group is a command in the pod: what those take is no time in which it burned less."""
     assert noise.Meter(7.0, 0, None, at=30.0).since(noise.Meter(2.0, 0, None, at=20.0)) == 0.5
 
