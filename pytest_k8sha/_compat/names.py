@@ -253,6 +253,12 @@ NAMES = {
     },
     "clusters.providers.local.links": {"Ends": "MemberPorts", "Way": "LinkDirection"},
     "clusters.providers.local.programs": {"Found": "InstalledProgram"},
+    "reports.owners": {"NAME": "reports.legacy_findings:NAME"},
+    "reports.problems.objects": {
+        name: f"_compat.problem_objects:{name}"
+        for name in ("autoscaler_of", "binding_of", "namespace_in", "object_of", "user_of")
+    },
+    "reports.whatif.rows": {"objects_in": "reports.legacy_findings:objects_in"},
     "reports.timeline": {"LONGEST": "reports.fields:LONGEST"},
     "suites.availability.admission": {
         "ASSIGNED": "CLUSTER_ASSIGNED_FIELDS",

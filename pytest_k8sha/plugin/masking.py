@@ -12,7 +12,8 @@ if TYPE_CHECKING:
 
     import pytest
 
-_TEXTS = frozenset({"reason", "unfinished", "subject", "seen", "rule", "remedy", "name", "cause"})
+_TEXTS = frozenset({"reason", "unfinished", "tables", "subject", "seen", "rule", "remedy", "name", "cause"})
+_TEXTS |= {"object", "related", "location"}
 """The fields of a result, and of a finding, whose text comes from the test."""
 _NOT_TEXT = frozenset({"path", "style"})
 """The attributes of pytest's traceback objects that pytest evaluates."""
@@ -35,9 +36,7 @@ def mask_report(report: pytest.TestReport, mask: Callable[[str], str], *, traceb
 def mask_result(result: dict[str, Any], mask: Callable[[str], str]) -> None:
     """Masks secrets in the result of a user's test, in place."""
     for record in (result, *result["findings"]):
-        record.update({key: mask(record[key]) for key in _TEXTS & record.keys()})
-    if "tables" in result:
-        result["tables"] = _masked(result["tables"], mask)
+        record.update({key: _masked(record[key], mask) for key in _TEXTS & record.keys()})
 
 
 def _masked(value: Any, mask: Callable[[str], str]) -> Any:

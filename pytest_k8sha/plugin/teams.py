@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import asdict
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.tenancy.team_labels import Teams
 
-_OBJECT = re.compile(r"([A-Z]\w+) ([a-z0-9-]+/[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
 _WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 _API_VERSIONS = {
     **dict.fromkeys(_WORKLOADS, "apps/v1"),
@@ -123,6 +121,8 @@ def namespaces_to_disrupt(session: Session, cluster: Cluster, namespaces: Sequen
 
 def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
     """Sets ``team`` on findings whose object has its own team label. Uses only the lists that checks have cached."""
+    from pytest_k8sha.reports.legacy_findings import recorded_object
+
     try:
         cluster = session.fleet[name]
         teams = _teams(session, cluster)
@@ -140,8 +140,8 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
         )
 
     for finding in findings if teams.keys else ():
-        match = _OBJECT.match(finding.get("name") or finding["subject"])
-        if match and (team := labelled(match[1]).get(match[2])):
+        ref = recorded_object(finding)
+        if ref and (team := labelled(ref.kind).get(f"{ref.namespace}/{ref.name}")):
             finding.setdefault("team", team)
 
 

@@ -377,7 +377,7 @@ def _kept(case: Case, findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
     trial = case.spec is not None and (case.spec.impact is Impact.DISRUPT or case.spec.suite == "restore")
     for finding in findings:
         has_passed = finding["verdict"] == Verdict.PASSED
-        if has_passed and trial and finding["subject"].startswith(("Deployment ", "StatefulSet ")):
+        if has_passed and trial and finding.get("object", {}).get("kind") in {"Deployment", "StatefulSet"}:
             workloads += 1  # each is the proof for a cell of the table of service by fault
             fits = workloads <= OTHERS_KEPT
         elif has_passed:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import PLATFORM, Verdict
@@ -10,13 +9,13 @@ from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import stable
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import Result
+    from pytest_k8sha.reports.model import Finding, Result
 
-_NAMESPACED = re.compile(r"[\w.]+ ([^\s/]+)/[^\s,:]+")
-"""The object at the start of a subject: ``Deployment shop/web``."""
-
-_WORKLOAD = re.compile(r"(?:Deployment|StatefulSet) [a-z0-9-]+/[a-z0-9.-]*[a-z0-9]")
+WORKLOAD_KINDS = frozenset({"Deployment", "StatefulSet"})
 _WORKLOAD_CHECK = "AVL-WRK-001"
 """The check that has one subject for each workload that should run."""
 
@@ -25,6 +24,11 @@ def all_kept(result: Result) -> bool:
     """Whether the record has every subject of a result that did not pass, skipped ones included."""
     counted = sum(count for verdict, count in result.subjects.items() if verdict != Verdict.PASSED)
     return not result.partly_kept and counted <= max(1, sum(f.verdict is not Verdict.PASSED for f in result.findings))
+
+
+def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]:
+    """Returns the findings that are about a namespaced object, each after that object."""
+    return [(ref, f) for f in findings if (ref := legacy_findings.namespaced_object(f.object, f.subject))]
 
 
 class Coverage:
@@ -56,8 +60,8 @@ class Coverage:
         """Whether ``--namespace`` includes everything that a subject, or an exception's pattern, can match."""
         if not self.namespaces:
             return True
-        namespaced = _NAMESPACED.match(subject)
-        return namespaced[1] in self.namespaces if namespaced else "*" not in subject
+        namespace = legacy_findings.namespace_in_pattern(subject)
+        return namespace in self.namespaces if namespace else "*" not in subject
 
     def includes(self, offender: Offender) -> bool:
         """Whether the run selected the namespace and the team of an earlier finding."""
@@ -72,8 +76,8 @@ class Coverage:
         if self._unproved and not offender.on_copy:
             return True
         names = {stable(offender.subject), *legacy_findings.names(stable(offender.name))}
-        if namespaced := _NAMESPACED.match(offender.name):
-            names.add(namespaced[0])
+        if ref := offender.namespaced_object:
+            names.add(str(ref))
         return not self.includes(offender) or not names.isdisjoint(self.unjudged)
 
     def _selects(self, offender: Offender) -> bool:
@@ -94,16 +98,17 @@ class Workloads:
 
     def __init__(self, results: list[Result]) -> None:
         results = [result for result in results if (result.suite, result.impact) == ("availability", "observe")]
-        self.mentioned = {m[0] for r in results for finding in r.findings if (m := _WORKLOAD.match(finding.subject))}
+        refs = (ref for result in results for ref, _ in with_objects(result.findings))
+        self.mentioned = {str(ref) for ref in refs if ref.kind in WORKLOAD_KINDS}
         """The Deployments and StatefulSets in any subject, even if they are scaled to 0."""
         listing = next((r for r in results if r.check == _WORKLOAD_CHECK and r.findings), None)
         findings = listing.findings if listing else ()
         unnamed = max(0, sum(listing.subjects.values()) - len(findings)) if listing else 0
         self.complete = listing is not None and Coverage([listing]).complete and not (unnamed or listing.teams)
         """Whether `running` has every workload of `namespaces`. A record keeps only 50 passed subjects of a check."""
-        subjects = {m[0]: finding for finding in findings if (m := _NAMESPACED.match(finding.subject))}
-        self.stopped = {name for name, finding in subjects.items() if "scaled to 0" in finding.seen}
-        listed = {name for name in subjects if not name.startswith("Pod ")} - self.stopped
+        subjects = with_objects(findings)
+        self.stopped = {str(ref) for ref, finding in subjects if legacy_findings.is_scaled_to_zero(finding)}
+        listed = {str(ref) for ref, _ in subjects if ref.kind != "Pod"} - self.stopped
         self.running = listed if self.complete else listed | (self.mentioned - self.stopped)
         self.count = len(listed) + unnamed
         """The number of workloads that should run, whether the record names them or not."""

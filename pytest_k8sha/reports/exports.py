@@ -94,7 +94,8 @@ def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
         "physicalLocation": {"artifactLocation": {"uri": f"clusters/{quote(name)}"}, "region": {"startLine": 1}},
         "logicalLocations": [{"fullyQualifiedName": name, "kind": "resource"}],
     }
-    properties = {key: value for key, value in (("team", offender.team), ("onCopy", offender.on_copy)) if value}
+    optional = {"team": offender.team, "onCopy": offender.on_copy, **offender.object_fields()}
+    properties = {key: value for key, value in optional.items() if value}
     return {
         "ruleId": offender.check,
         "level": LEVELS[offender.severity],

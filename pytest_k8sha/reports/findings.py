@@ -9,12 +9,13 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import copies, legacy_findings, narrowing
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import Finding
-from pytest_k8sha.reports.teams import namespace_of
+from pytest_k8sha.reports.owners import namespace_of
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
@@ -27,6 +28,8 @@ VARIES = "…"
 
 INCONCLUSIVE = "inconclusive"
 """The cause code with which an exception accepts that a subject has no verdict."""
+
+BINDINGS = ("RoleBinding", "ClusterRoleBinding")
 
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]{5}"
 """What the API server adds to a ``generateName``."""
@@ -71,10 +74,39 @@ class Offender:
     fix: Fix | None = field(default=None, compare=False)
     on_copy: bool = field(default=False, compare=False)
     targets: tuple[str, ...] = field(default=(), compare=False)
+    object: ObjectRef | None = field(default=None, compare=False)
+    """Like ``name``, it and ``related`` omit the parts that vary between runs. None only without a subject."""
+    related: tuple[ObjectRef, ...] = field(default=(), compare=False)
+    location: Location = field(default=Location(), compare=False)
+
+    def __post_init__(self) -> None:
+        """Completes a finding without an object, whether it comes from a record or a baseline."""
+        if self.object is None and self.name:
+            ref, related, location = legacy_findings.fields(self.name, self.code, self.seen, self.remedy)
+            vars(self).update(object=ref, related=self.related or related)
+            if self.location == Location():
+                vars(self).update(location=location)
+
+    def find(self, *kinds: str) -> ObjectRef | None:
+        """Returns the first related object of one of these kinds, or else its own object if that has one of them."""
+        return next((ref for ref in (*self.related, self.object) if ref and ref.kind in kinds), None)
+
+    @property
+    def namespaced_object(self) -> ObjectRef | None:
+        return legacy_findings.namespaced_object(self.object, self.name)
 
     @property
     def claim(self) -> narrowing.Claim:
-        return narrowing.Claim(self.name, self.code, self.cause, self.targets)
+        binding = self.find(*BINDINGS)
+        return narrowing.Claim(self.name, self.code, self.cause, self.targets, binding.kind if binding else "")
+
+    def object_fields(self) -> dict[str, Any]:
+        """Returns its object, related objects and location as JSON data."""
+        return {
+            "object": self.object and self.object.as_dict(),
+            "related": [ref.as_dict() for ref in self.related],
+            "location": self.location.as_dict(),
+        }
 
 
 def offenders(model: ReportModel, foreign: Collection[str] = ()) -> Iterator[Offender]:
@@ -111,6 +143,9 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
             fix=finding.fix,
             on_copy=result.on_copy,
             targets=tuple(stable(target, foreign=foreign) for target in finding.targets),
+            object=finding.object and _stable_ref(finding.object, foreign=foreign),
+            related=tuple(_stable_ref(ref, foreign=foreign) for ref in finding.related),
+            location=finding.location,
         )
 
 
@@ -151,6 +186,11 @@ def stable(text: str, *, foreign: bool = False) -> str:
     text = _NONCE_OF_CHECKS.sub(rf"\1{VARIES}", text) if foreign else _NONCE.sub(VARIES, text)
     text = _EQUAL_NAMESPACES.sub(f"in {VARIES}", text)
     return _LOCAL_PORT.sub(rf"\1{VARIES}", text)
+
+
+@lru_cache(maxsize=16_384)
+def _stable_ref(ref: ObjectRef, *, foreign: bool) -> ObjectRef:
+    return replace(ref, name=stable(ref.name, foreign=foreign), namespace=stable(ref.namespace, foreign=foreign))
 
 
 @lru_cache(maxsize=16_384)

@@ -109,6 +109,7 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "fix": _fix(fix, target) if fix else None,
         "findings": [
             {name: getattr(finding, name) for name in ("id", "check", "subject", "seen", "accepted", "on_copy")}
+            | finding.object_fields()
             for finding in problem.findings
         ],
     }

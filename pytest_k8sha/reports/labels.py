@@ -44,7 +44,7 @@ def plural(count: int, singular: str, many: str = "") -> str:
 def listed(names: Sequence[str], limit: int = 4) -> str:
     """Joins names as ``a``, ``a and b`` or ``a, b and c``. Beyond ``limit``, the rest are counted."""
     shown = [*names] if len(names) <= limit else [*names[: limit - 1], f"{len(names) - limit + 1} more"]
-    return shown[0] if len(shown) == 1 else f"{', '.join(shown[:-1])} and {shown[-1]}" if shown else ""
+    return "".join(shown) if len(shown) <= 1 else f"{', '.join(shown[:-1])} and {shown[-1]}"
 
 
 def judged(totals: Totals, further: int = 0) -> str:

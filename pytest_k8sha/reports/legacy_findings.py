@@ -1,7 +1,9 @@
-"""Maps findings and exceptions that were stored without a cause code onto the codes and names that checks report now.
+"""Reads from the text of a finding what its fields do not say. No other module parses a finding's messages.
+
+Findings of earlier releases have no object, and neither do those of users' checks that pass a string as the subject.
 
 Releases before cause codes identified a finding by the text of its subject and its cause. `legacy_findings.toml` holds
-those texts, so the mapping does not depend on the current wording.
+those texts, so the mapping onto today's codes and names does not depend on the current wording.
 """
 
 from __future__ import annotations
@@ -9,13 +11,173 @@ from __future__ import annotations
 import re
 import tomllib
 from fnmatch import fnmatchcase
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.finding import Location
+from pytest_k8sha.core.model import ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from pytest_k8sha.core.finding import Finding
 
 TABLE = Path(__file__).with_suffix(".toml")
 _WORDS = re.compile(r"[^\s,;:+()\[\]'\"]+")
 _OPEN_PORTS = re.compile(r" → [^,]+, ([^(]+) \(")
-_GRANT = re.compile(r'allowed by ((?:Cluster)?RoleBinding) "[^"]+" of ((?:Cluster)?Role "[^"]+")')
+_GRANT = re.compile(r'allowed by ((?:Cluster)?RoleBinding) "([^"]+)" of ((?:Cluster)?Role "[^"]+")')
+"""The reason that the RBAC authorizer gives. It writes a RoleBinding as ``NAME/NAMESPACE``."""
+
+NAME = "[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
+_LABEL = "[a-z0-9][a-z0-9…-]*"
+"""Like `NAME`, with a placeholder for a random part."""
+_REF = re.compile(rf"([A-Z]\w+) (?:({_LABEL})/)?(\S+)")
+_NAMESPACED = re.compile(rf"\b[A-Z]\w+ {_LABEL}/[^\s,;:()]+")
+_LEADING_OBJECT = re.compile(rf"(?:users of )?(\w[\w.]*) ({_LABEL})/([a-z0-9](?:[a-z0-9.…-]*[a-z0-9…])?)")
+_LEADING_NAMESPACE = re.compile(rf"(?:[Nn]amespace )({_LABEL})|({_LABEL})(?=$|[:,] | ->)")
+_LEADING_TENANT = re.compile(r"(?:tenants? .+ → )?tenant ([^\s,:]+)")
+_PERSONA = re.compile(r"[\w -]+ \(([^\s()]+)\)")
+_BINDING = re.compile(r"\b(?:Cluster)?RoleBinding [^\s,]+")
+_WORKLOAD_OF_BUDGET = re.compile(rf"(?: replicas \(|allows no eviction of )({_NAMESPACED.pattern})(?:\)|, because)")
+_CONNECTION_TARGET = re.compile(rf" → ({_LABEL})/")
+
+_NAMESPACES = (
+    re.compile(rf"\b[A-Z]\w+ ({NAME})/[a-z0-9]"),
+    re.compile(rf"^[Nn]amespace ({NAME})(?![\w-])"),
+    re.compile(rf"\bsystem:serviceaccounts?:({NAME})"),
+    re.compile(rf"^({NAME}): pod-security\."),
+)
+_PREFIX = re.compile(rf"(?:[\w.]+ )?({NAME})/|({NAME})(?::|$)")
+_LAST_TENANT = re.compile(rf".*\btenant ({NAME})")
+_DESTINATION = re.compile(r"→ ((?:tenant |namespace )?\S+)")
+_ANY_NAMESPACE = re.compile(r"and \d+ more|cluster-wide|cluster scope|several namespaces")
+_IN_PATTERN = re.compile(r"[\w.]+ ([^\s/]+)/[^\s,:]+")
+_IN_SENTENCE = re.compile(r"\b[A-Z][\w.]* [a-z0-9-]+/[a-z0-9.-]*[a-z0-9]")
+_ZONE = re.compile(r"\b(?:of|in) zone \S")
+
+# --- objects ----------------------------------------------------------------------------------------------------------
+
+
+def fields(name: str, code: str, seen: str, remedy: str) -> tuple[ObjectRef, tuple[ObjectRef, ...], Location]:
+    """Returns the object, the related objects and the location of a failed finding."""
+    ref, location = _object(name), Location()
+    related = []
+    if ref.kind == "PodDisruptionBudget" and (workload := _WORKLOAD_OF_BUDGET.search(seen)):
+        related.append(parse_ref(workload[1]))
+    if "minAvailable: 1 of 1 " in seen:
+        location = Location("spec.minAvailable")
+    if code == "single-replica" and "minReplicas" in remedy:  # it usually has the name of its workload
+        related.append(ObjectRef("HorizontalPodAutoscaler", ref.name, ref.namespace, ""))
+    if grant := _GRANT.search(seen):
+        binding, _, namespace = grant[2].partition("/")
+        related.append(ObjectRef(grant[1], binding, namespace, ""))
+    elif named := _BINDING.match(name) or _BINDING.search(code):
+        related.append(parse_ref(named[0]))
+    if persona := _PERSONA.match(name):
+        related.append(ObjectRef.for_name(persona[1], "User"))
+    if " → tenant " in name and (targets := _CONNECTION_TARGET.findall(seen)):
+        related.append(ObjectRef.for_namespace(min(targets)))
+    return ref, tuple(other for other in related if other != ref), location
+
+
+@lru_cache(maxsize=16_384)
+def _object(name: str) -> ObjectRef:
+    if tenant := _LEADING_TENANT.match(name):
+        return ObjectRef.for_name(tenant[1], "Tenant")
+    if match := _NAMESPACED.search(name) or _PERSONA.match(name):
+        return parse_ref(match[0])
+    if name.startswith("cluster "):
+        return ObjectRef.for_name(name.removeprefix("cluster "), "Cluster")
+    return parse_ref(name)
+
+
+def parse_ref(text: str) -> ObjectRef:
+    """The inverse of ``str(ref)``, without the API version."""
+    match = _REF.fullmatch(text)
+    return ObjectRef(match[1], match[3], match[2] or "", "") if match else ObjectRef.for_name(text)
+
+
+def namespaced_object(ref: ObjectRef | None, text: str) -> ObjectRef | None:
+    """Returns ``ref`` if it is namespaced. If it is missing or has no kind, returns the namespaced object at the start
+    of a text, such as ``Deployment shop/web container web``."""
+    if ref and ref.kind:
+        return ref if ref.namespace else None
+    match = _LEADING_OBJECT.match(text)
+    return ObjectRef(match[1], match[3], match[2], "") if match else None
+
+
+def recorded_object(finding: Mapping[str, Any]) -> ObjectRef | None:
+    """Like `namespaced_object`, for the data of a finding."""
+    ref = ObjectRef(**finding["object"]) if "object" in finding else None
+    return namespaced_object(ref, finding.get("name") or finding["subject"])
+
+
+def objects_in(sentence: str) -> list[str]:
+    """Returns the namespaced objects that a sentence names, such as ``Deployment shop/web``."""
+    return _IN_SENTENCE.findall(sentence)
+
+
+def is_scaled_to_zero(finding: Finding) -> bool:
+    """Whether a workload was skipped because it has no replicas."""
+    return finding.code == "scaled-to-zero" or "scaled to 0" in finding.seen
+
+
+def is_about_zone(finding: Finding) -> bool:
+    """Whether a finding of the trial that stops a zone or a node is about a zone."""
+    return finding.code == "single-zone" or _ZONE.search(finding.seen) is not None
+
+
+def meets(condition: str, seen: str) -> bool:
+    """Evaluates the key ``only_if`` of a cause."""
+    return condition in seen
+
+
+# --- namespaces and tenants -------------------------------------------------------------------------------------------
+
+
+def namespace_in(name: str) -> str:
+    """Returns the namespace of the object or the service account in a finding's name. Empty if it has none."""
+    return next((match[1] for pattern in _NAMESPACES if (match := pattern.search(name))), "")
+
+
+def leading_namespace(name: str) -> str:
+    """Returns the namespace at the start of a name, for a finding that is known to be about a namespace."""
+    match = _LEADING_NAMESPACE.match(name)
+    return match[1] or match[2] if match else ""
+
+
+def possible_namespace(subject: str, suite: str) -> str:
+    """Returns the word of a subject that is its namespace, provided that the cluster has one of that name."""
+    match = _PREFIX.match(subject)
+    if match and (match[1] or suite == "tenancy"):
+        return match[1] or match[2]
+    return ""
+
+
+def namespace_in_pattern(subject: str) -> str:
+    """Returns the namespace of the object at the start of an exception's subject. It can contain ``*``."""
+    match = _IN_PATTERN.match(subject)
+    return match[1] if match else ""
+
+
+def tenant_in(name: str) -> str:
+    """Returns the last tenant in a finding's name. Empty if it has none."""
+    match = _LAST_TENANT.match(name)
+    return match[1] if match else ""
+
+
+def destinations(finding: Finding) -> str | None:
+    """Returns the destinations of a connection, one on each line. None for any other finding."""
+    return "\n".join(_DESTINATION.findall(f"{finding.subject}\n{finding.seen}")) if "→" in finding.subject else None
+
+
+def concerns_any_namespace(finding: Finding) -> bool:
+    """Whether a finding about access applies to namespaces that it does not list."""
+    return _ANY_NAMESPACE.search(f"{finding.subject}\n{finding.name}\n{finding.seen}") is not None
+
+
+# --- cause codes ------------------------------------------------------------------------------------------------------
 
 
 @cache
@@ -98,7 +260,7 @@ def without_count(code: str) -> tuple[str, int]:
 def granted_by(cause: str) -> tuple[str, str]:
     """Returns the kind of binding and the role in the RBAC authorizer's reason, which the stored text quotes."""
     grant = _GRANT.search(cause)
-    return (grant[1], grant[2]) if grant else ("", "")
+    return (grant[1], grant[3]) if grant else ("", "")
 
 
 def is_known(name: str, cause: str) -> bool:

@@ -103,11 +103,13 @@ class _Merger:
         intact = all(problem.kind == "cut" for problem in record.problems)
         self.digests.append(Digest(record.path, record.head, record.length, intact, problems))
 
-    def _share_texts(self, findings: object) -> None:
-        for finding in findings if isinstance(findings, list) else ():
-            for key, text in finding.items() if isinstance(finding, dict) else ():
-                if isinstance(text, str):
-                    finding[key] = self.shared(text)
+    def _share_texts(self, items: object) -> None:
+        for item in items if isinstance(items, list) else ():
+            for key, value in item.items() if isinstance(item, dict) else ():
+                if isinstance(value, str):
+                    item[key] = self.shared(value)
+                elif key == "object":
+                    self._share_texts([value])
 
     def _start(self, line: Line) -> RunView:
         data = line["data"] if line["kind"] == "run.start" else {}
@@ -235,4 +237,4 @@ def _moment(text: str) -> datetime:
 
 
 def _text(value: object) -> str:
-    return value if isinstance(value, str) else "" if value is None else str(value)
+    return "" if value is None else str(value)

@@ -36,6 +36,8 @@ class Claim(NamedTuple):
     code: str
     cause: str = ""
     targets: tuple[str, ...] = ()
+    binding_kind: str = ""
+    """The kind of the binding that grants a permission. An exception has it only in ``cause``."""
 
 
 class _Permission(NamedTuple):
@@ -64,9 +66,9 @@ class _Access:
     permissions: frozenset[_Permission] = frozenset()
 
 
-def claims(name: str, code: str, cause: str, targets: Iterable[str] = ()) -> list[Claim]:
+def claims(name: str, code: str, cause: str, targets: Iterable[str] = (), binding_kind: str = "") -> list[Claim]:
     """Returns the claim of a stored finding or exception. One without a code has one for each name it may have now."""
-    return [Claim(name, code, cause, tuple(targets))] if code else _claims_by_text(name, cause)
+    return [Claim(name, code, cause, tuple(targets), binding_kind)] if code else _claims_by_text(name, cause)
 
 
 @lru_cache(maxsize=8192)  # each exception is compared with each finding that none accepts
@@ -156,7 +158,7 @@ def _scopes(old: Claim, current: Sequence[Claim]) -> Collection[str]:
     """A ClusterRoleBinding is reported separately for a namespace in which the user also has a RoleBinding. Once that
     is deleted, the namespace joins the others."""
     scopes = _access(old.name, old.code).scopes
-    if not legacy_findings.granted_by(old.cause)[0].startswith("Cluster"):
+    if (old.binding_kind or legacy_findings.granted_by(old.cause)[0]) != "ClusterRoleBinding":
         return scopes
     has_joined = all(_access(other.name, other.code).scopes != scopes for other in current)
     return [*scopes, _SEVERAL] if has_joined else scopes

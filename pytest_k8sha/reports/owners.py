@@ -8,11 +8,13 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
+from pytest_k8sha.reports import legacy_findings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.model import ObjectRef
 
 F = TypeVar("F", bound="Finding")
 
@@ -24,15 +26,6 @@ TEAMS_FACT = "teams"
 PROBLEM_FACT = "teams_problem"
 """The key of a cluster's line that says why that map is incomplete."""
 
-NAME = "[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
-_NAMESPACE = (
-    re.compile(rf"\b[A-Z]\w+ ({NAME})/[a-z0-9]"),
-    re.compile(rf"^[Nn]amespace ({NAME})(?![\w-])"),
-    re.compile(rf"\bsystem:serviceaccounts?:({NAME})"),
-    re.compile(rf"^({NAME}): pod-security\."),
-)
-_PREFIX = re.compile(rf"(?:[\w.]+ )?({NAME})/|({NAME})(?::|$)")
-_TENANT = re.compile(rf".*\btenant ({NAME})")
 _MADE_BY_RUN = re.compile(r"[a-z0-9-]+-[0-9a-f]{10}(?:-[a-z0-9-]+)?")
 
 
@@ -40,8 +33,14 @@ def namespace_of(finding: Finding) -> str:
     """Returns the namespace of a finding's object. Empty if it has none."""
     if finding.namespace:
         return finding.namespace
-    text = finding.name or finding.subject
-    return next((match[1] for pattern in _NAMESPACE if (match := pattern.search(text))), "")
+    if finding.object and (namespace := namespace_of_ref(finding.object)):
+        return namespace
+    return legacy_findings.namespace_in(finding.name or finding.subject)
+
+
+def namespace_of_ref(ref: ObjectRef) -> str:
+    """Returns the namespace of an object, or the name of a Namespace."""
+    return ref.name if ref.kind == "Namespace" else ref.namespace
 
 
 @dataclass(frozen=True)
@@ -87,14 +86,20 @@ class Owners:
 
     def locate(self, finding: Finding, suite: str) -> tuple[str, str]:
         """Returns the namespace and the team of a finding. A finding about a whole tenant has only a team."""
-        namespace = namespace_of(finding)
-        if not namespace and (prefix := _PREFIX.match(finding.subject)):
-            candidate = prefix[1] or (prefix[2] if suite == "tenancy" else "")
-            namespace = candidate if candidate in self.teams else ""
-        if not namespace and (tenant := _TENANT.match(finding.name or finding.subject)):
-            if tenant[1] in self.names:
-                return "", finding.team or tenant[1]
-            namespace = tenant[1] if tenant[1] in self.teams else ""
+        if namespace := namespace_of(finding):
+            return namespace, finding.team or self.team_of(namespace)
+        if finding.object and finding.object.kind == "Tenant":
+            candidates, tenant = [], finding.object.name
+        else:
+            has_kind = finding.object and finding.object.kind
+            candidates = [ref.name for ref in finding.related if ref.kind == "Namespace" and not has_kind]
+            candidates.append(legacy_findings.possible_namespace(finding.subject, suite))
+            tenant = legacy_findings.tenant_in(finding.name or finding.subject)
+        namespace = next((name for name in candidates if name in self.teams), "")
+        if not namespace and tenant and tenant in self.names:
+            return "", finding.team or tenant
+        if not namespace and tenant in self.teams:
+            namespace = tenant
         return namespace, finding.team or self.team_of(namespace)
 
     def assign(self, findings: tuple[F, ...], suite: str) -> tuple[F, ...]:

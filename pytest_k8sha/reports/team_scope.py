@@ -10,15 +10,18 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
+from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.labels import plural
+from pytest_k8sha.reports.legacy_findings import NAME
 from pytest_k8sha.reports.model import Finding
-from pytest_k8sha.reports.owners import NAME, namespace_of
+from pytest_k8sha.reports.owners import namespace_of, namespace_of_ref
 from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.reports.model import Result, Selection
     from pytest_k8sha.reports.owners import Owners
 
@@ -33,8 +36,6 @@ _REFERENCE = re.compile(
     rf"|\bmember-of-(?P<group>{NAME})"
 )
 """A name in a position where it must be a namespace or a tenant. A namespace can also be an ordinary word."""
-_DESTINATION = re.compile(r"→ ((?:tenant |namespace )?\S+)")
-_ANY_NAMESPACE = re.compile(r"and \d+ more|cluster-wide|cluster scope|several namespaces")
 
 
 class Relation(Enum):
@@ -88,16 +89,16 @@ class Scope:
             return Relation.OTHER if team or excluded else Relation.UNKNOWN
         if team not in {"", PLATFORM}:
             return Relation.OWN if team in self.own_names else Relation.OTHER
-        names = self._named_by(finding, suite)
-        if "→" in finding.subject:  # a connection is a finding of its destination
-            names = references("\n".join(_DESTINATION.findall(f"{finding.subject}\n{finding.seen}")))
+        # It has no owner. A message that names only other teams is withheld too, whatever the related objects are.
+        destinations = legacy_findings.destinations(finding)  # a connection is a finding of its destination
+        in_text = _names_in_text(finding, suite) if destinations is None else references(destinations)
+        relations = {self._relation_to(in_text), self._relation_to(_names_of(finding.related))}
+        return next(relation for relation in (Relation.OTHER, Relation.OWN, Relation.SHARED) if relation in relations)
+
+    def _relation_to(self, names: set[str]) -> Relation:
         if not names.isdisjoint(self.own_names):
             return Relation.OWN
         return Relation.SHARED if names.isdisjoint(self.other_names) else Relation.OTHER
-
-    def _named_by(self, finding: Finding, suite: str) -> set[str]:
-        names = references(f"{finding.subject}\n{finding.seen}")
-        return names | set(_WORD.findall(finding.subject)) if suite == "tenancy" else names
 
     def mask(self, text: str) -> str:
         """Replaces the references to other teams and their objects."""
@@ -147,15 +148,30 @@ class Scope:
         return narrowed
 
     def _masked(self, finding: Finding, suite: str) -> Finding:
+        if finding.related:
+            finding = replace(finding, related=tuple(ref for ref in finding.related if self._may_show(ref, finding)))
         if finding.verdict is not Verdict.FAILED:
             subject = self.mask(finding.subject)
             if suite == "tenancy":
                 subject = _WORD.sub(lambda name: HIDDEN if name[0] in self.other_names else name[0], subject)
+            if subject != finding.subject or (finding.object and not self._may_show(finding.object, finding)):
+                finding = replace(finding, object=None, related=())
             return replace(finding, subject=subject, seen=self.mask(finding.seen))
         if not finding.code:  # its text identifies it
             return finding
         observed, cause, remedy = map(self.mask, (finding.seen, finding.cause, finding.remedy))
         return replace(finding, seen=observed, cause=cause, remedy=remedy)
+
+    def _may_show(self, ref: ObjectRef, finding: Finding) -> bool:
+        """Whether an object belongs to no other team. A violation also keeps the binding that causes it and the user in
+        its name, because they identify its problem."""
+        if self.other_names.isdisjoint(_names_of([ref])):
+            return True
+        if finding.verdict is not Verdict.FAILED:
+            return False
+        if ref.kind == "User":
+            return f"({ref.name})" in (finding.name or finding.subject)
+        return ref.kind == "RoleBinding"
 
     def _verdict(
         self, result: Result, narrowed: Result, groups: dict[Relation, list[Finding]], gap: str
@@ -191,15 +207,15 @@ class Scope:
         """Whether another team's finding, such as access across tenants, may affect the selection."""
         if finding.verdict is not Verdict.FAILED:
             return False
-        everywhere = suite == "tenancy" and _ANY_NAMESPACE.search(f"{finding.subject}\n{finding.name}\n{finding.seen}")
-        names = self._named_by(finding, suite) - {namespace_of(finding)}
-        return bool(everywhere) or not self.own_names.isdisjoint(names)
+        everywhere = suite == "tenancy" and legacy_findings.concerns_any_namespace(finding)
+        names = (_names_of(finding.related) | _names_in_text(finding, suite)) - {namespace_of(finding)}
+        return everywhere or not self.own_names.isdisjoint(names)
 
     def _narrow_details(self, result: Result, hidden: list[Finding]) -> None:
         """Drops the rows, lines, measurements and timelines of others. If subjects were left out, it also drops those
         that name no team."""
         # Objects in a selected namespace whose label names another team.
-        guests = {name for finding in hidden for name in self._own_objects(finding.subject)}
+        guests = {name for finding in hidden for name in self._own_objects(f"{finding.object or ''} {finding.subject}")}
 
         def fits(*parts: object) -> bool:
             text = " ".join(map(str, parts))
@@ -234,7 +250,7 @@ class Scope:
 
         def scenario(row: dict[str, Any]) -> dict[str, Any]:
             summary = str(row.get("summary"))
-            if self.mask(summary) == summary and hidden_subjects.isdisjoint(whatif.objects_in(summary)):
+            if self.mask(summary) == summary and hidden_subjects.isdisjoint(legacy_findings.objects_in(summary)):
                 return row
             return row | {"summary": "", "verdict": str(Verdict.NOT_EVALUATED)}
 
@@ -252,6 +268,19 @@ class Scope:
 def references(text: str) -> set[str]:
     """Returns the words of a text that are in the position of a namespace or a tenant."""
     return {name for match in _REFERENCE.finditer(text) for name in match[match.lastgroup or 0].split(", ")}
+
+
+def _names_of(refs: Iterable[ObjectRef]) -> set[str]:
+    """Returns the namespaces and tenants that objects belong to. The name of a user can contain one."""
+    names = set[str]()
+    for ref in refs:
+        names |= {ref.name if ref.kind == "Tenant" else namespace_of_ref(ref), *references(ref.name)}
+    return names - {""}
+
+
+def _names_in_text(finding: Finding, suite: str) -> set[str]:
+    names = references(f"{finding.subject}\n{finding.seen}")
+    return names | set(_WORD.findall(finding.subject)) if suite == "tenancy" else names
 
 
 def _count(findings: Iterable[Finding]) -> Counter[Verdict]:

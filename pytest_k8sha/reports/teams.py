@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports.model import ClusterView, Finding, Selection
-from pytest_k8sha.reports.owners import TEAMS_FACT, by_cluster
-from pytest_k8sha.reports.owners import namespace_of as namespace_of
+from pytest_k8sha.reports.owners import TEAMS_FACT, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
 
 if TYPE_CHECKING:

@@ -7,12 +7,15 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pytest_k8sha.reports import legacy_findings
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from pytest_k8sha.core.model import ObjectRef
+
 FAULTS = ("pod", "update", "drain", "node", "zone", "dependency", "restore")
 
-_OBJECT = re.compile(r"(\w[\w.]*) ([a-z0-9][a-z0-9-]*)/([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
 _POD_SUFFIX = {"StatefulSet": r"-\d+"}
 _REPLICA_SET_SUFFIX = r"-[4-9bcdf]{5,10}-[a-z0-9]{5}"
 
@@ -25,10 +28,15 @@ class Ref(NamedTuple):
     name: str
 
     @classmethod
+    def of(cls, ref: ObjectRef | None, subject: str) -> Ref | None:
+        """Returns the object of a finding if it is namespaced."""
+        ref = legacy_findings.namespaced_object(ref, subject)
+        return cls(ref.kind, ref.namespace, ref.name) if ref else None
+
+    @classmethod
     def parse(cls, subject: str) -> Ref | None:
         """Returns the object at the start of a subject, such as ``Deployment shop/web container web``."""
-        match = _OBJECT.match(subject)
-        return cls(match[1], match[2], match[3]) if match else None
+        return cls.of(None, subject)
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}"

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports.coverage import all_kept
+from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports.coverage import WORKLOAD_KINDS, all_kept
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits, moment
 
 if TYPE_CHECKING:
@@ -44,9 +44,7 @@ TRIALS = {
     "RST-VOL-003": Trial("restore"),
 }
 
-WORKLOAD_KINDS = frozenset({"Deployment", "StatefulSet"})
 _DATABASE_TRIAL, _ZONE_OR_NODE_TRIAL, _CLAIM_TRIAL = "AVL-DBS-002", "AVL-NOD-004", "RST-VOL-003"
-_ZONE = re.compile(r"\b(?:of|in) zone \S")
 
 
 def evidence(
@@ -98,7 +96,7 @@ def _fault(result: Result, trial: Trial) -> str:
     """One trial stops a node instead of a zone if the cluster has no zone that it may stop."""
     if result.check != _ZONE_OR_NODE_TRIAL:
         return trial.fault
-    return "zone" if any(f.code == "single-zone" or _ZONE.search(f.seen) for f in result.findings) else "node"
+    return "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
 
 
 class _Subjects:
@@ -124,7 +122,7 @@ class _Subjects:
 
     def ref(self, finding: Finding) -> Ref | None:
         """Returns the object of a finding, in the namespace from which it was restored."""
-        ref = Ref.parse(finding.subject.removeprefix("users of "))
+        ref = Ref.of(finding.object, finding.subject)
         if ref and ref.namespace.startswith("k8sha-restore-"):
             return ref._replace(namespace=self._sources[ref.namespace]) if ref.namespace in self._sources else None
         return ref

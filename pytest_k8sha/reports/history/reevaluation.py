@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.compare import by_key
-from pytest_k8sha.reports.coverage import Coverage, Workloads, all_kept
-from pytest_k8sha.reports.fault_table.evidence import Ref, identity
-from pytest_k8sha.reports.fault_table.trials import WORKLOAD_KINDS
+from pytest_k8sha.reports.coverage import WORKLOAD_KINDS, Coverage, Workloads, all_kept, with_objects
+from pytest_k8sha.reports.fault_table.evidence import identity
 from pytest_k8sha.reports.findings import stable
+from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.compare import Key
@@ -68,7 +68,7 @@ class Reevaluation:
                 return f"{check} was {result.verdict}: {result.reason}".removesuffix(": ")
             if not all_kept(result):
                 return f"the record does not have all findings of {check}"
-            if result.unfinished or any(f.subject == "positive control" for f in result.findings):
+            if result.unfinished or any(f.subject == CONTROL for f in result.findings):
                 return f"{check} did not finish"
         return ""
 
@@ -129,11 +129,11 @@ class Reevaluation:
         if finding.cluster not in self._workloads:
             view = self.clusters.get(finding.cluster)
             self._workloads[finding.cluster] = Workloads(view.results if view else [])
-        ref = Ref.parse(finding.name)
+        ref = finding.namespaced_object
         return str(ref) if ref and ref.kind in WORKLOAD_KINDS else "", self._workloads[finding.cluster]
 
     @cached_property
     def _namespaces(self) -> set[tuple[str, str]]:
         """The clusters and namespaces of all subjects of the availability suite."""
         results = (r for results in self.results.values() for r in results if r.suite == "availability")
-        return {(r.cluster, ref.namespace) for r in results for f in r.findings if (ref := Ref.parse(f.subject))}
+        return {(r.cluster, ref.namespace) for r in results for ref, _ in with_objects(r.findings)}

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.reports.compare import continued
-from pytest_k8sha.reports.fault_table.evidence import Ref, moment
+from pytest_k8sha.reports.fault_table.evidence import moment
 from pytest_k8sha.reports.fault_table.trials import TRIALS
 from pytest_k8sha.reports.findings import foreign_clusters
 from pytest_k8sha.reports.findings import match as match_findings
@@ -254,7 +254,7 @@ class Tracker:
 
 
 def _object(offender: Offender) -> str:
-    return str(Ref.parse(offender.name) or offender.name)
+    return str(offender.namespaced_object or offender.name)
 
 
 def _hidden(case: Case, finding: OpenFinding, tonight: _Tonight, *, confirmed: bool) -> str:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 SHOWN = 4
 """The maximum number of entries of the to-do list in a notification, and of problems for each."""
 IN_DATA = 100
+_NOT_IN_DATA = frozenset({"fix", "object", "related", "location"})
 _PROBLEM_FIELDS = ("id", "cause", "title", "severity", "cluster", "object", "namespace", "team", "remedy", "checks")
 
 
@@ -54,7 +55,7 @@ def _data(outcome: Outcome, findings: list[tuple[str, Offender]], new_problems: 
         "night": outcome.night.name,
         "new": len(findings),
         "findings": [
-            {key: value for key, value in vars(offender).items() if key != "fix"} | {"cluster": cluster}
+            {key: value for key, value in vars(offender).items() if key not in _NOT_IN_DATA} | {"cluster": cluster}
             for cluster, offender in findings[:IN_DATA]
         ],
         "problems": [

@@ -57,6 +57,7 @@ class Cause(BaseModel):
     absorbs: tuple[str, ...] = ()
     only_if: dict[str, str] = {}
     title_with: dict[str, _Title] = {}
+    only_if_field: dict[str, str] = {}
 
 
 @dataclass
@@ -82,7 +83,8 @@ class CauseTable:
                 claimed_rows.add(row)
             unknown = [name for name in cause.absorbs if name not in causes and name not in self.causes]
             errors += [f"{cause.name}.absorbs: there is no cause {name}" for name in unknown]
-            unabsorbed = [name for name in (*cause.only_if, *cause.title_with) if name not in cause.absorbs]
+            symptoms = (*cause.only_if, *cause.only_if_field, *cause.title_with)
+            unabsorbed = [name for name in symptoms if name not in cause.absorbs]
             errors += [f"{cause.name}: {name} is not in absorbs" for name in unabsorbed]
         if errors:
             raise _invalid(path, errors)

@@ -6,14 +6,16 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import garbage_collection
-from pytest_k8sha.core.model import Severity
+from pytest_k8sha.core.model import ObjectRef, Severity
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.reports.findings import Offender, foreign_clusters, identify, of_result
+from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, identify, of_result
 from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.owners import namespace_of_ref
 from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, cause_table
 from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
-from pytest_k8sha.reports.problems.objects import autoscaler_of, binding_of, namespace_in, object_of, user_of
+from pytest_k8sha.reports.problems.objects import problem_object
 from pytest_k8sha.reports.problems.titles import title
 
 if TYPE_CHECKING:
@@ -54,6 +56,7 @@ class _Member(NamedTuple):
 class _Group:
     """The findings of one object with one cause, and the groups that follow from it."""
 
+    ref: ObjectRef
     cause: Cause
     members: list[_Member] = field(default_factory=list)
     symptoms: list[_Group] = field(default_factory=list)
@@ -69,20 +72,22 @@ def problems(model: ReportModel) -> list[Problem]:
     """Returns all problems, accepted ones included, most urgent first. Each failed finding is in exactly one."""
     by_object: dict[tuple[str, str], dict[str, _Group]] = {}
     classified = list(_classified(model))
-    workloads = {(member.finding.cluster, autoscaler_of(member.finding)): name for name, _, member in classified}
-    for name, cause, member in classified:
-        key = member.finding.cluster, name
+    scaled_workloads = {
+        (finding.cluster, str(autoscaler)): ref
+        for ref, _, (_, finding, _) in classified
+        if finding.code == "single-replica" and (autoscaler := finding.find("HorizontalPodAutoscaler"))
+    }
+    for ref, cause, member in classified:
+        cluster = member.finding.cluster
         if cause.name == "autoscaler-minimum":
-            key = key[0], workloads.get(key, name)
-        groups = by_object.setdefault(key, {})
+            ref = scaled_workloads.get((cluster, str(ref)), ref)
+        groups = by_object.setdefault((cluster, str(ref)), {})  # by text, which ignores the API version
         if cause.name not in groups:
-            groups[cause.name] = _Group(cause)
+            groups[cause.name] = _Group(ref, cause)
         groups[cause.name].members.append(member)
     order = {name: index for index, name in enumerate(cause_table().causes)}
     omitted = {id(r): r.failed_subjects - len(r.with_verdict(r.verdict) or [r]) for r in model.results if r.partly_kept}
-    unordered = [
-        _problem(name, root, omitted) for (_, name), groups in by_object.items() for root in _roots(groups, order)
-    ]
+    unordered = [_problem(root, omitted) for groups in by_object.values() for root in _roots(groups, order)]
     return sorted(unordered, key=_urgency)
 
 
@@ -108,35 +113,36 @@ def _urgency(problem: Problem) -> tuple[int, int, bool, int, str, str, str]:
     return problem.consequence, -rank, is_local, -len(problem.findings), problem.object, problem.cluster, problem.cause
 
 
-def _classified(model: ReportModel) -> Iterator[tuple[str, Cause, _Member]]:
+def _classified(model: ReportModel) -> Iterator[tuple[ObjectRef, Cause, _Member]]:
     """Yields each failed finding with its object and cause."""
     table, foreign = cause_table(), foreign_clusters(model)
-    bindings: dict[tuple[str, str], set[str]] = {}
+    bindings: dict[tuple[str, str], dict[str, ObjectRef]] = {}
     unbound: list[tuple[Cause, _Member]] = []
     for drill in () if model.selection else model.failed_drills:  # a drill belongs to no team or namespace
         for finding in of_result(drill, foreign=False):
-            yield drill.nodeid, _FAILED_DRILL, _Member(0, finding, drill)
+            yield legacy_findings.parse_ref(drill.nodeid), _FAILED_DRILL, _Member(0, finding, drill)
     for result in model.results:
         fallback = None
         for finding in of_result(result, foreign=result.cluster in foreign):
             if not result.check:
-                yield f"Test {result.nodeid}", _FAILED_TEST, _Member(0, finding, result)
+                yield ObjectRef.for_name(result.nodeid, "Test"), _FAILED_TEST, _Member(0, finding, result)
                 continue
             cause, position = table.find(finding) or (fallback := fallback or _unknown_cause(result), 0)
             member = _Member(position, finding, result)
             if not finding.name and not finding.cluster:
-                yield result.check, cause, member
+                yield ObjectRef.for_name(result.check), cause, member
             elif cause.object != "binding":
-                yield object_of(finding, cause.object), cause, member
-            elif binding := binding_of(finding):
-                bindings.setdefault((finding.cluster, user_of(finding)), set()).add(binding)
+                yield problem_object(finding, cause.object), cause, member
+            elif binding := finding.find(*BINDINGS):
+                if user := finding.find("User"):
+                    bindings.setdefault((finding.cluster, user.name), {})[str(binding)] = binding
                 yield binding, cause, member
             else:
                 unbound.append((cause, member))
     for cause, member in unbound:  # it names no binding, but other findings may blame exactly one for the same user
-        user = user_of(member.finding)
-        blamed = bindings.get((member.finding.cluster, user), set()) if user else set()
-        yield min(blamed) if len(blamed) == 1 else object_of(member.finding, cause.object), cause, member
+        user = member.finding.find("User")
+        blamed = list(bindings.get((member.finding.cluster, user.name), {}).values()) if user else []
+        yield blamed[0] if len(blamed) == 1 else problem_object(member.finding, cause.object), cause, member
 
 
 def _unknown_cause(result: Result) -> Cause:
@@ -157,12 +163,19 @@ def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]
             symptom = roots.get(name)
             if symptom is None or any(below is group for below in symptom.with_symptoms()):
                 continue
-            if group.cause.only_if.get(name, "") in symptom.members[0].finding.seen:
+            if _absorbs(group.cause, name, symptom.members[0].finding):
                 group.symptoms.append(roots.pop(name))
     return roots.values()
 
 
-def _problem(name: str, root: _Group, omitted: dict[int, int]) -> Problem:
+def _absorbs(cause: Cause, symptom: str, finding: Offender) -> bool:
+    """Whether the first finding of a symptom meets the conditions of a cause."""
+    if cause.only_if_field.get(symptom) not in {None, finding.location.field}:
+        return False
+    return legacy_findings.meets(cause.only_if.get(symptom, ""), finding.seen)
+
+
+def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     """``omitted`` has the number of findings that the record lacks, by the `id` of their result. The first problem of
     a result takes that entry."""
     groups, cause, (_, lead, result) = list(root.with_symptoms()), root.cause, root.members[0]
@@ -170,19 +183,19 @@ def _problem(name: str, root: _Group, omitted: dict[int, int]) -> Problem:
     findings = tuple(member.finding for member in members)
     count = sum(omitted.pop(id(member.result), 0) for member in members) if omitted else 0
     template = next((cause.title_with[g.cause.name] for g in groups if g.cause.name in cause.title_with), cause.title)
-    text = title(template, [name])
+    text = title(template, [root.ref])
     if cause.name.startswith(FALLBACK_PREFIX):
         text += _observation(lead)
     general_remedy = cause.remedy or result.remedy or lead.remedy
     return Problem(
-        id=identify("", lead.cluster, name, cause.name)[:8],
+        id=identify("", lead.cluster, str(root.ref), cause.name)[:8],
         cause=cause.name,
         title=text + _omission(count),
         consequence=min(group.cause.consequence for group in groups),
         severity=max({finding.severity for finding in findings}, key=severity_rank),
         cluster=lead.cluster,
-        object=name,
-        namespace=namespace_in(name) or _shared(member.finding.namespace for member in root.members),
+        object=str(root.ref),
+        namespace=namespace_of_ref(root.ref) or _shared(member.finding.namespace for member in root.members),
         team=next((finding.team for finding in findings if finding.team), ""),
         remedy=_specific_remedy(root) or general_remedy,
         fix=combine(member.finding.fix for member in root.members if member.finding.fix),
@@ -190,6 +203,7 @@ def _problem(name: str, root: _Group, omitted: dict[int, int]) -> Problem:
         why=result.why,
         general_remedy=general_remedy,
         omitted=count,
+        ref=root.ref,
     )
 
 
@@ -223,7 +237,7 @@ def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
         return TodoItem(name, first.title, first.remedy, (first,))
     cause = _cause_by_name(name)
     template = cause.title if cause else f"{{object}} {{fails|fail}} {first.checks[0]}"
-    text = title(template, list(dict.fromkeys(problem.object for problem in group)))
+    text = title(template, list({problem.object: problem.ref or problem.object for problem in group}.values()))
     clusters = {problem.cluster for problem in group if problem.object != f"Cluster {problem.cluster}"}
     if len(clusters) > 1:
         text += f" ({len(clusters)} clusters)"

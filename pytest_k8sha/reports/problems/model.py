@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Fix
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.reports.findings import Offender
 
 
@@ -62,6 +63,8 @@ class Problem:
     """A remedy that applies to any object with this cause."""
     omitted: int = 0
     """How many more findings its checks had than the record kept. Each is counted in one problem only."""
+    ref: ObjectRef | None = field(default=None, compare=False)
+    """``object`` as data."""
 
     @property
     def checks(self) -> list[str]:

@@ -6,37 +6,40 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import one_line
+from pytest_k8sha.reports.labels import listed
+from pytest_k8sha.reports.legacy_findings import parse_ref
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from pytest_k8sha.core.model import ObjectRef
 
 NAMED = 3
 """The maximum number of objects that a title names."""
 
 _FIELD = re.compile(r"\{(?:object|([^{}|]*)\|([^{}|]*))\}")
-_KIND = re.compile(r"([A-Z]\w+) (\S+)")
 _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 """Workloads are known by their names, so titles omit these kinds."""
 
 
-def title(template: str, objects: Sequence[str]) -> str:
+def title(template: str, objects: Sequence[ObjectRef | str]) -> str:
     """Replaces ``{object}`` with the objects, and ``{has|have}`` with the form that suits their number."""
+    names = listed(_names([parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]), NAMED)
     form = 1 if len(objects) == 1 else 2
-    return one_line(_FIELD.sub(lambda match: _listed(objects) if match[1] is None else match[form], template))
+    return one_line(_FIELD.sub(lambda match: names if match[1] is None else match[form], template))
 
 
-def _listed(objects: Sequence[str]) -> str:
-    shown = objects if len(objects) <= NAMED else objects[: NAMED - 1]
-    parts = [(match[1], match[2]) if (match := _KIND.fullmatch(name)) else ("", name) for name in shown]
-    parts = [("" if kind in _WORKLOADS else kind, name) for kind, name in parts]
-    kind = parts[0][0]
-    if len(objects) > 1 and kind and all(name.startswith(f"{kind} ") for name in objects):
-        names = [f"{_plural(kind)} {parts[0][1]}", *(name for _, name in parts[1:])]
-    else:
-        names = [f"{kind} {name}".strip() for kind, name in parts]
-    if len(objects) > len(shown):
-        names.append(f"{len(objects) - len(shown)} more")
-    return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"
+def _names(refs: Sequence[ObjectRef]) -> list[str]:
+    """Names a kind that several objects share only once."""
+    kinds = {ref.kind for ref in refs}
+    if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
+        return [_without_kind(ref) if ref.kind in _WORKLOADS else str(ref) for ref in refs]
+    first, *others = map(_without_kind, refs)
+    return [f"{_plural(refs[0].kind)} {first}", *others]
+
+
+def _without_kind(ref: ObjectRef) -> str:
+    return f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
 
 
 def _plural(kind: str) -> str:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.legacy_findings import objects_in
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 from pytest_k8sha.reports.whatif import rows
 
@@ -95,7 +96,7 @@ def _sentences(results: Sequence[Result]) -> list[Sentence]:
     mentions = Counter[str]()
 
     def rank(sentence: Sentence) -> tuple[int, int]:
-        subject = next(iter(rows.objects_in(sentence.statement)), re.sub(r"\d+", "", sentence.statement))
+        subject = next(iter(objects_in(sentence.statement)), re.sub(r"\d+", "", sentence.statement))
         mentions[subject] += 1
         return WORST_FIRST.index(sentence.verdict), mentions[subject]
 
@@ -107,8 +108,8 @@ def _of_result(result: Result) -> Iterator[Sentence]:
     findings = [finding for finding in result.findings if finding.verdict in _OPEN]
     scenarios, accepted = rows.scenarios(result), {finding.subject for finding in findings if finding.accepted}
     # A summary does not show whether it concerns a subject such as "node capacity".
-    usable = scenarios if all(map(rows.objects_in, accepted)) else []
-    summaries = [row for row in usable if row.summary and accepted.isdisjoint(rows.objects_in(row.summary))]
+    usable = scenarios if all(map(objects_in, accepted)) else []
+    summaries = [row for row in usable if row.summary and accepted.isdisjoint(objects_in(row.summary))]
     losses = {row.scenario for row in scenarios}
     remaining: dict[str, float] = {}
     for effect in rows.effects(result):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -15,8 +14,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
 
 EFFECTS, SCENARIOS, CHANGES = "whatif", "whatif scenarios", "change effects"
-
-_OBJECT = re.compile(r"\b[A-Z][\w.]* [a-z0-9-]+/[a-z0-9.-]*[a-z0-9]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +55,6 @@ def scenarios(result: Result) -> list[ScenarioRow]:
 
 def changes(result: Result) -> list[ChangeRow]:
     return [_adapter(ChangeRow).validate_python(row) for row in result.tables.get(CHANGES, ())]
-
-
-def objects_in(sentence: str) -> list[str]:
-    """Returns the namespaced objects that a sentence names, such as ``Deployment shop/web``."""
-    return _OBJECT.findall(sentence)
 
 
 @cache
