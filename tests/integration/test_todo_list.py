@@ -13,9 +13,11 @@ from kubernetes import config, dynamic
 
 from pytest_k8sha import reports
 from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.problems import problems, todo_list
+from tests import rewording
 from tests.integration.commands import Home
 from tests.integration.local_clusters import Made, make, provider_in
 
@@ -116,6 +118,7 @@ def test_the_list_is_short_and_starts_with_what_matters(setup: str, made: Made, 
     assert len(entries) == count <= 15, [entry.title for entry in entries]
     assert sorted(f.id for problem in grouped for f in problem.findings) == sorted(f.id for f in offenders(model))
     assert not [entry.cause for entry in entries if entry.cause.startswith("failed-")]
+    rewording.assert_independent_of_wording(hash_chain.read(home.work / "out" / "record.jsonl"))
     for name in {problem.object for problem in grouped}:
         advice = " ".join(problem.remedy for problem in grouped if problem.object == name)
         assert len({"".join(match) for match in REPLICAS.findall(advice)}) <= 1, advice

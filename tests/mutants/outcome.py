@@ -29,7 +29,7 @@ class Outcome:
         results = []
         for result in self.results:
             findings = [
-                {key: text if key == "fix" else text.replace(f"{space}/", f"{SHOP}/") for key, text in finding.items()}
+                {key: _moved(value, space) for key, value in finding.items()}
                 for finding in result["findings"]
                 if f" {space}/" in finding["subject"]
             ]
@@ -41,3 +41,8 @@ class Outcome:
     def findings(self) -> dict[str, list[dict[str, Any]]]:
         """The findings of each check, on all clusters."""
         return {r["check"]: [f for one in self.of(r["check"]) for f in one["findings"]] for r in self.results}
+
+
+def _moved(value: Any, space: str) -> Any:
+    """Returns a field of a finding with the example's namespace in its text."""
+    return value.replace(f"{space}/", f"{SHOP}/") if isinstance(value, str) else value

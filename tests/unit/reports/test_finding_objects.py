@@ -1,0 +1,154 @@
+"""Reports read the object of a finding from its fields, and from its text only if it has none."""
+
+from __future__ import annotations
+
+import copy
+import inspect
+import json
+import pkgutil
+from contextlib import suppress
+from dataclasses import asdict, replace
+from importlib import import_module
+from types import SimpleNamespace
+
+import pytest
+
+from pytest_k8sha import reports
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Impact, ObjectRef
+from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.disaster_recovery.backup.plan import Plan
+from pytest_k8sha.plugin.masking import mask_result
+from pytest_k8sha.reports import exports
+from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.model import ReportModel
+from pytest_k8sha.reports.nightly.baseline import ClusterBaseline
+from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.teams import select
+from pytest_k8sha.rules import workloads
+from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.system_checks import checks_by_id
+from pytest_k8sha.rules.workloads import inventory
+from tests import rewording
+from tests.canaries import set_ups
+from tests.unit.core.safety.test_canaries import stand_in
+from tests.unit.reports.test_teams import model_of, outcome
+
+API = ObjectRef("Deployment", "api", "pay", "apps/v1")
+ETL = ObjectRef("Deployment", "etl", "lake", "apps/v1")
+BUDGET = ObjectRef("PodDisruptionBudget", "api", "pay", "policy/v1")
+
+
+def read_only_checks():
+    """The read-only checks of the systems and of workloads, by id."""
+    functions = [function for _, function in checks_by_id().values()]
+    for module in pkgutil.iter_modules(workloads.__path__, f"{workloads.__name__}."):
+        functions += filter(inspect.isfunction, vars(import_module(module.name)).values())
+    return {spec.id: f for f in functions if (spec := spec_of(f)) and spec.impact is Impact.OBSERVE}
+
+
+def failed_results(name, objects, checks):
+    """Runs those checks that need only lists of objects."""
+    cluster = stand_in(copy.deepcopy(objects))
+    cluster.capabilities.known = {}
+    values = {"cluster": cluster, "namespaces": [], "restore_plan": Plan()}
+    values["request"] = SimpleNamespace(getfixturevalue=values.__getitem__)
+    for check, function in checks.items():
+        judge, parameters = Judge(), inspect.signature(function).parameters.keys()
+        if not parameters <= {*values, "judge", "inventory"}:
+            continue
+        with suppress(K8shaError):
+            if "inventory" in parameters:
+                values["inventory"] = inventory.read(cluster)
+            function(**{parameter: (values | {"judge": judge})[parameter] for parameter in parameters})
+        if findings := [finding.as_dict() for finding in judge.findings if finding.is_failed]:
+            spec = spec_of(function).as_dict()
+            yield {**spec, "check": check, "cluster": name, "verdict": "failed", "findings": findings}
+
+
+@pytest.fixture(scope="module")
+def record(tmp_path_factory):
+    """The failures of the mutants. Each set-up is a cluster, in which each namespace has a team of its own."""
+    path = tmp_path_factory.mktemp("mutants") / "record.jsonl"
+    checks, writer = read_only_checks(), hash_chain.Record(path)
+    for name, (objects, ids) in set_ups().items():
+        teams = {space: f"team-{space}" for obj in objects if (space := obj["metadata"].get("namespace"))}
+        writer.append("cluster", {"name": name, "teams": teams})
+        for result in failed_results(name, objects, {id_: checks[id_] for id_ in ids if id_ in checks}):
+            writer.append("result", result)
+    writer.close()
+    return hash_chain.read(path)
+
+
+def test_problems_do_not_depend_on_the_wording_of_findings(record):
+    assert len({result["check"] for result in rewording.results(record)}) > 80
+    rewording.assert_independent_of_wording(record)
+
+
+def test_problems_depend_on_the_wording_of_findings_without_objects(record):
+    """The positive control."""
+    record = copy.deepcopy(record)
+    for finding in (finding for result in rewording.results(record) for finding in result["findings"]):
+        finding.update(object=None, related=[])
+    assert rewording.outline(rewording.reworded(record)) != rewording.outline(record)
+
+
+def report_of(*findings, **fields):
+    return model_of(outcome(*(finding.as_dict() for finding in findings), **fields))
+
+
+@pytest.mark.parametrize(("field", "count"), [("spec.minAvailable", 1), ("spec.maxUnavailable", 2)])
+def test_the_location_decides_whether_a_budget_blocks_because_of_one_replica(field, count):
+    budget = Finding.failed(BUDGET, "", code="blocks-eviction", related=[API], field=field)
+    results = [report_of(budget).results[0], report_of(Finding.failed(API, "", code="single-replica")).results[0]]
+    results[0].check, results[1].check = "AVL-PDB-002", "AVL-WRK-001"
+    assert [problem.ref for problem in problems(ReportModel(results, [], [], []))] == [API] * count
+
+
+def test_json_and_sarif_have_the_objects_and_the_location():
+    model = report_of(Finding.failed(BUDGET, "wrong", code="a", related=[API], field="spec.minAvailable"))
+    expected = {"object": BUDGET.as_dict(), "related": [API.as_dict()], "location": {"field": "spec.minAvailable"}}
+    assert reports.as_json(model)["problems"][0]["findings"][0].items() >= expected.items()
+    assert exports.as_sarif(model)["runs"][0]["results"][0]["properties"].items() >= expected.items()
+
+
+def test_the_random_part_of_an_object_is_not_in_the_id_of_its_problem():
+    pods = [ObjectRef("Pod", f"api-7d9c5b8f4-{suffix}", "pay") for suffix in ("x2x2x", "q7q7q")]
+    first, second = (problems(report_of(Finding.failed(pod, "wrong", code="a")))[0] for pod in pods)
+    assert first.id == second.id
+
+
+def test_a_baseline_keeps_objects_and_an_earlier_one_gets_them_from_its_text():
+    (finding,) = offenders(report_of(Finding.failed(BUDGET, "wrong", code="a", related=[API], field="spec")))
+    (stored,) = ClusterBaseline.model_validate_json(ClusterBaseline(findings=[finding]).model_dump_json()).findings
+    assert stored.object_fields() == finding.object_fields()
+    earlier = {key: value for key, value in asdict(finding).items() if key not in finding.object_fields()}
+    (stored,) = ClusterBaseline.model_validate_json(json.dumps({"findings": [earlier]})).findings
+    assert str(stored.object) == str(BUDGET)
+
+
+def test_a_team_sees_no_object_of_another_team():
+    node = ObjectRef("Node", "n1")
+    model = report_of(
+        Finding.failed("a job", "wrong", about=ETL, code="other"),
+        Finding.failed(node, "wrong", related=[ETL], code="related-to-other"),
+        Finding.failed(node, f"it runs {ETL}", code="names-other"),
+        Finding.failed(API, "wrong", related=[ETL, BUDGET], code="own"),
+        Finding.failed(node, "wrong", related=[ETL, API], code="both"),
+        replace(Finding.passed(ETL), team="payments"),
+    )
+    filtered = select(model, ["payments"])
+    assert [(f.code, f.related) for f in offenders(filtered)] == [("own", (BUDGET,)), ("both", (API,))]
+    text = json.dumps([reports.as_json(filtered), exports.as_sarif(filtered)])
+    assert [name for name in ("lake", "etl") if name in text] == []
+
+
+def test_redaction_keeps_objects_and_masks_secrets_in_them():
+    secret = ObjectRef("Secret", "db-password", "pay")
+    data = {"findings": [Finding.failed(secret, "wrong", related=[secret], field="data.token").as_dict()]}
+    assert Redactor().redact(data) == data
+    mask_result(data, lambda text: text.replace("db-password", "***"))
+    assert "db-password" not in json.dumps(data)
