@@ -78,7 +78,7 @@ def window(init: Any, self: Any, start: Any, end: Any, lasted: Any, failures: in
     init(self, start=start, end=end, lo=lasted[0], hi=lasted[1], failures=failures, said=said)
 
 
-def demand(
+def clause(
     init: Any, self: Any, text: str, figure: str, limit: Any, unit: str, value: Any, verdict: Any, reason: str
 ) -> None:
     init(
@@ -89,11 +89,13 @@ def demand(
 def timeline(init: Any, self: Any, *args: Any, **fields: Any) -> None:
     """The fields had the same order, but were not read from the keys that a record has."""
     fields |= dict(zip(type(self).model_fields, args, strict=False))
-    if "demands" in fields:
-        fields = {"objective": fields["demands"], "strip": fields, **fields}
+    if args or "demands" in fields:
+        fields = {"objective": fields.get("demands"), "strip": fields, **fields}
     init(self, **fields)
 
 
+timeline_demands = property(lambda timeline: timeline.objective)
+session_told = property(lambda session: session.reported_clusters)
 finding_ok = property(lambda finding: {"passed": True, "failed": False}.get(finding.verdict))
 finding_open = property(lambda finding: finding.verdict == "inconclusive")
 finding_field = property(lambda finding: finding.location.field)

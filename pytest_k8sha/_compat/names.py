@@ -196,7 +196,10 @@ NAMES = {
     "plugin.cluster_locks": {"Turns": "ClusterLocks"},
     "plugin.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
     "plugin.session": {"activate": "plugin.activation:activate"},
-    "plugin.terminal": {"PATIENCE": "plugin.progress:PATIENCE", "Progress": "plugin.progress:Progress"},
+    "plugin.terminal": {"PATIENCE": "plugin.progress:DISPLAY_DELAY", "Progress": "plugin.progress:Progress"},
+    "plugin.progress": {"PATIENCE": "DISPLAY_DELAY"},
+    "plugin.unusable_clusters": {"demand": "require_usable"},
+    "plugin.verdicts": {"demand_of_cluster": "require_of_cluster"},
     "plugin.xdist": {
         "FOLDER_DEADLINE": "plugin.xdist_files:FOLDER_DEADLINE",
         "greet": "send_rendezvous_path",
@@ -259,7 +262,7 @@ NAMES = {
         for name in ("autoscaler_of", "binding_of", "namespace_in", "object_of", "user_of")
     },
     "reports.whatif.rows": {"objects_in": "reports.legacy_findings:objects_in"},
-    "reports.timeline": {"LONGEST": "reports.fields:LONGEST"},
+    "reports.timeline": {"Demand": "Clause", "LONGEST": "reports.fields:LONGEST"},
     "suites.availability.admission": {
         "ASSIGNED": "CLUSTER_ASSIGNED_FIELDS",
         "COUNTED": "METRIC_TIMEOUT",

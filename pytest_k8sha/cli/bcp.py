@@ -220,7 +220,9 @@ def calendar(
         title = f"k8sha: overdue drills: {len(late_drills)}, overdue improvements: {len(late_improvements)}"
         for outcome in delivery.send(recipients, delivery.Notification("overdue", title, "\n".join(overdue))):
             console.note(str(outcome))
-    ctx.exit(1 if overdue else 0 if entries else NOTHING_EVALUATED)
+    if overdue:
+        ctx.exit(1)
+    ctx.exit(0 if entries else NOTHING_EVALUATED)
 
 
 def _overdue(subject: str, due: date | None, owner: str) -> str:

@@ -41,7 +41,10 @@ class ClusterLocks:
         if case and not self.session.dry:
             # A single-cluster test may also use others, for example as restore targets.
             uses_fleet = case.everywhere or "fleet" in getattr(item, "fixturenames", ())
-            names = sorted(self.session.names) if uses_fleet else [case.cluster] if case.cluster else []
+            if uses_fleet:
+                names = sorted(self.session.names)
+            elif case.cluster:
+                names = [case.cluster]
         with ExitStack() as stack:
             if case and names:
                 try:

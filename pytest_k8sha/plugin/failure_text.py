@@ -55,8 +55,7 @@ class Body:
 
     def toterminal(self, tw: TerminalWriter) -> None:
         for number, line in enumerate(self.text.splitlines()):
-            mark = {"bold": True} if number == 0 else {"red": True} if line.startswith("✕ ") else {}
-            tw.line(line, **mark)
+            tw.line(line, bold=number == 0, red=number > 0 and line.startswith("✕ "))
 
 
 def compose(data: Mapping[str, Any], traceback: str = "", printed: dict[str, str] | None = None) -> str:

@@ -22,7 +22,7 @@ from pytest_k8sha.plugin import twin_checks
 from pytest_k8sha.plugin.failure_text import compose
 from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
 from pytest_k8sha.plugin.item_state import Needs, judge_of
-from pytest_k8sha.plugin.verdicts import demand_of_cluster, unfit_for
+from pytest_k8sha.plugin.verdicts import require_of_cluster, unfit_for
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, spec_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import INDEX_FILE, third_party_checks
@@ -202,4 +202,4 @@ def _check_requirements(session: Session, cluster: Cluster, spec: CheckSpec) -> 
     if unfit := unfit_for(session, needs):
         raise unfit
     for name in session.names if spec.clusters > 1 else [cluster.name]:
-        demand_of_cluster(session, name, needs)
+        require_of_cluster(session, name, needs)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     import pytest
 
 
-PATIENCE = 2.0
+DISPLAY_DELAY = 2.0
 """Seconds that a wait may last before it is shown."""
 
 
@@ -48,8 +48,8 @@ class Progress:
             self._depth += 1
             outer = self._depth == 1
             if outer:
-                self._since, self._last = clock.Deadline(PATIENCE), activity
-        timer = threading.Timer(PATIENCE, self._late) if outer else None
+                self._since, self._last = clock.Deadline(DISPLAY_DELAY), activity
+        timer = threading.Timer(DISPLAY_DELAY, self._late) if outer else None
         if timer:
             timer.daemon = True
             timer.start()

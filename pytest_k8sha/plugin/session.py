@@ -71,7 +71,7 @@ class Session:
         self.leftovers: list[dict[str, str]] = []
         self.notes: list[str] = []
         """Notes that are appended to the record at the end."""
-        self.told: set[str] = set()
+        self.reported_clusters: set[str] = set()
         """Unusable clusters that a test of this process has reported."""
         self.attach: Callable[[Cluster], None] | None = None
         """Connects a cluster's methods to the running test."""

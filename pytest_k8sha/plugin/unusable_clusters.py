@@ -33,7 +33,7 @@ class Unusable(Inconclusive):
         super().__init__("\n\n".join(dict.fromkeys(problems[name] for name in tests)))
 
 
-def demand(session: Session, case: Case, names: list[str]) -> None:
+def require_usable(session: Session, case: Case, names: list[str]) -> None:
     """Raises `Unusable` for the first test that needs an unusable cluster, and skips later ones."""
     try:
         problems = {name: session.unusable(name) for name in names}
@@ -61,11 +61,11 @@ def _problem(session: Session, name: str) -> str:
 
 def _first(session: Session, name: str) -> bool:
     """Whether no test of the run, in any of its processes, has reported this cluster before."""
-    if name in session.told:
+    if name in session.reported_clusters:
         return False
-    session.told.add(name)
+    session.reported_clusters.add(name)
     try:
-        os.close(os.open(session.folder.path / f"told-{name}", os.O_CREAT | os.O_EXCL))
+        os.close(os.open(session.folder.path / f"reported-{name}", os.O_CREAT | os.O_EXCL))
     except FileExistsError:
         return False
     except (K8shaError, OSError):

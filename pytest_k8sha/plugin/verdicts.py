@@ -27,7 +27,7 @@ from pytest_k8sha.plugin import teams, twin_checks
 from pytest_k8sha.plugin.failure_text import Body, compose
 from pytest_k8sha.plugin.item_state import Case, Needs, case_of, renew
 from pytest_k8sha.plugin.masking import mask_report, mask_result
-from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, demand
+from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_usable
 from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
 
 if TYPE_CHECKING:
@@ -73,8 +73,9 @@ class Verdicts:
         skip_reason = unfit_for(session, needs)
         if skip_reason:
             raise skip_reason
-        names = [case.cluster] if case.cluster else [] if case.overlooks else session.names
-        demand(session, case, names)
+        fleet = [] if case.overlooks else session.names
+        names = [case.cluster] if case.cluster else fleet
+        require_usable(session, case, names)
         twin_checks.set_up(session, case)
         for name in names:
             cluster = session.cluster(name)
@@ -82,7 +83,7 @@ class Verdicts:
             if cluster.only_read and case.is_bundled:
                 cluster.retries.enabled = True
                 self._retrying.append(cluster.retries)
-            demand_of_cluster(session, name, needs)
+            require_of_cluster(session, name, needs)
 
     # pytest ignores a hook whose name does not begin with "pytest_".
     @pytest.hookimpl(wrapper=True, specname="pytest_runtest_setup")
@@ -277,7 +278,7 @@ class Verdicts:
             report.k8sha_teardown = [*before, *self.session.redact(plain(leftovers))]  # type: ignore[attr-defined]
 
 
-def demand_of_cluster(session: Session, name: str, needs: Needs) -> None:
+def require_of_cluster(session: Session, name: str, needs: Needs) -> None:
     """Raises `NotEvaluated` if the cluster does not meet a test's requirements, and `Inconclusive` if that is
     unknown."""
     cluster = session.cluster(name)

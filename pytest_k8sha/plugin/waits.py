@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core import wait
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.plugin.progress import PATIENCE
+from pytest_k8sha.plugin.progress import DISPLAY_DELAY
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Waits:
-    """Prints one line for each wait that lasts at least `PATIENCE` seconds."""
+    """Prints one line for each wait that lasts at least `DISPLAY_DELAY` seconds."""
 
     def __init__(self, session: Session) -> None:
         self.session = session
@@ -33,7 +33,7 @@ class Waits:
         shown: set[Deadline] = set()
 
         def show(condition: str, deadline: Deadline) -> None:
-            if deadline.spent >= PATIENCE and deadline not in shown:
+            if deadline.spent >= DISPLAY_DELAY and deadline not in shown:
                 shown.add(deadline)
                 line = f"{check} waits up to {deadline.seconds:.0f} s for: {condition}"
                 self.session.progress.say(self.session.output_mask()(line))

@@ -46,7 +46,9 @@ def make(
     from pytest_k8sha.reports.model import ReportModel
 
     now = load(records) if model is None else model
-    before = earlier if isinstance(earlier, ReportModel) else load(paths) if (paths := list(earlier)) else None
+    before = earlier if isinstance(earlier, ReportModel) else None
+    if not isinstance(earlier, ReportModel) and (paths := list(earlier)):
+        before = load(paths)
     return write(render(now, compare(now, before) if before else None, exceptions), out)
 
 

@@ -81,7 +81,7 @@ def section(results: Iterable[Result]) -> Section | None:
 
 
 def _course(result: Result, line: Timeline) -> Course:
-    verdicts = {demand.verdict for demand in line.demands} or {result.verdict}
+    verdicts = {clause.verdict for clause in line.objective} or {result.verdict}
     return Course(result, line, next(v for v in WORST_FIRST if v in verdicts))
 
 

@@ -59,24 +59,24 @@ _ZONE = re.compile(r"\b(?:of|in) zone \S")
 # --- objects ----------------------------------------------------------------------------------------------------------
 
 
-def fields(name: str, code: str, seen: str, remedy: str) -> tuple[ObjectRef, tuple[ObjectRef, ...], Location]:
+def fields(name: str, code: str, message: str, remedy: str) -> tuple[ObjectRef, tuple[ObjectRef, ...], Location]:
     """Returns the object, the related objects and the location of a failed finding."""
     ref, location = _object(name), Location()
     related = []
-    if ref.kind == "PodDisruptionBudget" and (workload := _WORKLOAD_OF_BUDGET.search(seen)):
+    if ref.kind == "PodDisruptionBudget" and (workload := _WORKLOAD_OF_BUDGET.search(message)):
         related.append(parse_ref(workload[1]))
-    if "minAvailable: 1 of 1 " in seen:
+    if "minAvailable: 1 of 1 " in message:
         location = Location("spec.minAvailable")
     if code == "single-replica" and "minReplicas" in remedy:  # it usually has the name of its workload
         related.append(ObjectRef("HorizontalPodAutoscaler", ref.name, ref.namespace, ""))
-    if grant := _GRANT.search(seen):
+    if grant := _GRANT.search(message):
         binding, _, namespace = grant[2].partition("/")
         related.append(ObjectRef(grant[1], binding, namespace, ""))
-    elif named := _BINDING.match(name) or _BINDING.search(code):
-        related.append(parse_ref(named[0]))
+    elif match := _BINDING.match(name) or _BINDING.search(code):
+        related.append(parse_ref(match[0]))
     if persona := _PERSONA.match(name):
         related.append(ObjectRef.for_name(persona[1], "User"))
-    if " → tenant " in name and (targets := _CONNECTION_TARGET.findall(seen)):
+    if " → tenant " in name and (targets := _CONNECTION_TARGET.findall(message)):
         related.append(ObjectRef.for_namespace(min(targets)))
     return ref, tuple(other for other in related if other != ref), location
 
@@ -128,9 +128,9 @@ def is_about_zone(finding: Finding) -> bool:
     return finding.code == "single-zone" or _ZONE.search(finding.seen) is not None
 
 
-def meets(condition: str, seen: str) -> bool:
+def meets(condition: str, message: str) -> bool:
     """Evaluates the key ``only_if`` of a cause."""
-    return condition in seen
+    return condition in message
 
 
 # --- namespaces and tenants -------------------------------------------------------------------------------------------

@@ -41,7 +41,7 @@ class Window(BaseModel, frozen=True):
         return self.lo, self.hi
 
 
-class Demand(BaseModel, frozen=True):
+class Clause(BaseModel, frozen=True):
     """A clause of the objective, and between which values the figure was measured. ``limit``, ``lo`` and ``hi`` are in
     seconds, or shares of 1."""
 
@@ -81,7 +81,7 @@ class Timeline(BaseModel, frozen=True):
     windows: Annotated[tuple[Annotated[Window, Else()], ...], Else(())]
     windows_all: Count
     figures: Annotated[dict[Text, Pair], Else({})]
-    demands: Annotated[tuple[Annotated[Demand, Else()], ...], Else(())] = Field(validation_alias="objective")
+    objective: Annotated[tuple[Annotated[Clause, Else()], ...], Else(())]
     step: Size = Field(validation_alias=AliasPath("strip", "step"))
     half: _Numbers = Field(validation_alias=AliasPath("strip", "half"))
     most: _Numbers = Field(validation_alias=AliasPath("strip", "most"))

@@ -78,7 +78,7 @@ class _Drawing:
     def picture(self) -> Picture:
         self._faults()
         self._service()
-        self._demands()
+        self._objective()
         if self._line.most:
             self._latencies()
         self._axis()
@@ -130,19 +130,19 @@ class _Drawing:
                 self._box(window.start[1], window.end[0], self._y, 28, "tl-down", lasted)
         self._y += 34
 
-    def _demands(self) -> None:
-        timed = [d for d in self._line.demands if d.unit == "s" and d.limit and not d.figure.startswith("p")]
+    def _objective(self) -> None:
+        timed = [d for d in self._line.objective if d.unit == "s" and d.limit and not d.figure.startswith("p")]
         begin = min((f.start for f in self._line.faults), default=None)
         if begin is None:
             begin = min((w.start[1] for w in self._line.windows if w.start[1] is not None), default=0.0)
-        for demand in timed[:6]:
-            assert demand.limit is not None  # noqa: S101 - filtered above
-            end = begin + demand.limit
+        for clause in timed[:6]:
+            assert clause.limit is not None  # noqa: S101 - filtered above
+            end = begin + clause.limit
             self._name("objective", self._y + 10)
-            self._box(begin, min(end, self._until), self._y + 3, 4, "tl-limit", f"objective: {demand.text}")
+            self._box(begin, min(end, self._until), self._y + 3, 4, "tl-limit", f"objective: {clause.text}")
             if end < self._until:
                 self._made.boxes.append(Box(self._x(end), self._y - 1, 1.5, 12, "tl-limit"))
-            text = demand.text if end <= self._until else f"{demand.text}, beyond the end of this chart"
+            text = clause.text if end <= self._until else f"{clause.text}, beyond the end of this chart"
             x, width = self._x(min(end, self._until)), 7.0 * len(text)
             if x + 8 + width <= WIDTH:
                 self._made.labels.append(Label(x + 8, self._y + 10, text))
@@ -156,7 +156,7 @@ class _Drawing:
         line = self._line
         measured = [v for v in line.most if v is not None]
         top = max([*measured, 1e-3])
-        limits = [d for d in line.demands if d.figure.startswith("p") and d.limit is not None]
+        limits = [d for d in line.objective if d.figure.startswith("p") and d.limit is not None]
         # A limit near the measured latencies sets the scale. One far above them would flatten the plot.
         near = [d for d in limits if d.limit is not None and d.limit * 1000 <= 4 * top]
         top = max([top, *(d.limit * 1000 for d in near if d.limit is not None)])
@@ -179,10 +179,10 @@ class _Drawing:
             pen = "L"
         self._made.paths.append(Path("".join(bars), "tl-most"))
         self._made.paths.append(Path("".join(middle), "tl-half"))
-        for demand in near:
-            assert demand.limit is not None  # noqa: S101 - filtered above
-            y = round(base - LATENCY * demand.limit * 1000 / top, 1)
-            self._made.boxes.append(Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {demand.text}"))
+        for clause in near:
+            assert clause.limit is not None  # noqa: S101 - filtered above
+            y = round(base - LATENCY * clause.limit * 1000 / top, 1)
+            self._made.boxes.append(Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {clause.text}"))
         for counts, kind, label in ((line.failed, "tl-down", "failed"), (line.missed, "tl-missed", "missed")):
             for first, last, count in _runs(counts):
                 title = f"{count} {label}"
@@ -194,7 +194,9 @@ class _Drawing:
         for n in range(int(self._until / step + 1e-9) + 1):
             x = self._x(n * step)
             self._made.boxes.append(Box(x, self._y, 0.8, 5, "tl-rule"))
-            anchor = "start" if n == 0 else "end" if x > WIDTH - 40 else "middle"
+            anchor = "end" if x > WIDTH - 40 else "middle"
+            if n == 0:
+                anchor = "start"
             text = f"{n * step:g} s" if n == 0 or step < 60 else f"{n * step / 60:g} min"
             self._made.labels.append(Label(x, self._y + 17, text, anchor, "tl-small"))
         self._y += 22

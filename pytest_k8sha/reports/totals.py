@@ -78,4 +78,6 @@ class Totals:
         """``low`` below 80 per cent, ``middle`` below 95, ``high`` from 95 on, ``none`` without results."""
         if self.permille is None:
             return "none"
-        return "low" if self.permille < 800 else "middle" if self.permille < 950 else "high"
+        if self.permille < 800:
+            return "low"
+        return "middle" if self.permille < 950 else "high"

@@ -31,7 +31,9 @@ class Cell:
 
     @property
     def state(self) -> str:
-        return "never" if self.evidence is None else "proved" if self.evidence.passed else "failed"
+        if self.evidence is None:
+            return "never"
+        return "proved" if self.evidence.passed else "failed"
 
 
 @dataclass(frozen=True)

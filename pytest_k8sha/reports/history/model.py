@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import SEVERITIES, severity_rank
 
 if TYPE_CHECKING:
@@ -94,8 +95,10 @@ class Expiry:
     @property
     def label(self) -> str:
         days = abs(self.days_left)
-        span = f"{days} day{'' if days == 1 else 's'}"
-        return f"expired {span} ago" if self.days_left < 0 else f"{span} left" if days else "last day"
+        span = plural(days, "day")
+        if self.days_left < 0:
+            return f"expired {span} ago"
+        return f"{span} left" if days else "last day"
 
 
 @dataclass

@@ -61,7 +61,7 @@ class Sources:
 
     def add_path(self, path: Path) -> None:
         """Adds a record, or the ``record*.jsonl`` at any depth below a folder. Raises `UsageError` if there is none."""
-        paths = sorted(path.rglob("record*.jsonl")) if path.is_dir() else [path] if path.is_file() else []
+        paths = [path] if path.is_file() else sorted(path.rglob("record*.jsonl"))
         if not paths:
             problem = "the folder has no record*.jsonl" if path.is_dir() else "there is no such file or folder"
             remedy = "name the --records of `k8sha nightly`, or a folder with the records of runs or drills"

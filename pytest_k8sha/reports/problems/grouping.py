@@ -10,6 +10,7 @@ from pytest_k8sha.core.model import ObjectRef, Severity
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, identify, of_result
+from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.owners import namespace_of_ref
 from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, cause_table
@@ -228,7 +229,7 @@ def _specific_remedy(root: _Group) -> str:
 
 
 def _omission(count: int) -> str:
-    return f" (the record omits {count} more finding{'' if count == 1 else 's'})" if count else ""
+    return f" (the record omits {plural(count, 'more finding')})" if count else ""
 
 
 def _entry(name: str, group: Sequence[Problem]) -> TodoItem:

@@ -25,6 +25,6 @@ def problem_object(finding: Offender, scope: str) -> ObjectRef:
     return finding.object
 
 
-def _namespace(finding: Offender, own: ObjectRef) -> str:
-    named = (ref.name for ref in (own, *finding.related) if ref.kind == "Namespace")
-    return next(named, "") or legacy_findings.leading_namespace(finding.name) or finding.namespace
+def _namespace(finding: Offender, subject: ObjectRef) -> str:
+    namespaces = (ref.name for ref in (subject, *finding.related) if ref.kind == "Namespace")
+    return next(namespaces, "") or legacy_findings.leading_namespace(finding.name) or finding.namespace

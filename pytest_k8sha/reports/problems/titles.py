@@ -34,8 +34,8 @@ def _names(refs: Sequence[ObjectRef]) -> list[str]:
     kinds = {ref.kind for ref in refs}
     if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
         return [_without_kind(ref) if ref.kind in _WORKLOADS else str(ref) for ref in refs]
-    first, *others = map(_without_kind, refs)
-    return [f"{_plural(refs[0].kind)} {first}", *others]
+    first, *rest = map(_without_kind, refs)
+    return [f"{_plural(refs[0].kind)} {first}", *rest]
 
 
 def _without_kind(ref: ObjectRef) -> str:

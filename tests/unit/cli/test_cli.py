@@ -53,8 +53,8 @@ def test_nothing_heavy_is_imported_to_answer_at_once() -> None:
         f"    print('HEAVY', words, sorted(set({HEAVY!r}) & set(sys.modules)))\n"
     )
     done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT)})
-    told = [line for line in done.stdout.splitlines() if line.startswith("HEAVY")]
-    assert told == [f"HEAVY {words} []" for words in asked], done.stdout
+    heavy = [line for line in done.stdout.splitlines() if line.startswith("HEAVY")]
+    assert heavy == [f"HEAVY {words} []" for words in asked], done.stdout
 
 
 def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
@@ -123,7 +123,7 @@ def test_every_command_has_a_help() -> None:
     ],
 )
 def test_bad_input_is_one_message_and_its_exit_code(words: list[str], code: int, said: str) -> None:
-    """Each mistake is told in one message without a traceback, and nothing was made."""
+    """Each mistake is reported in one message without a traceback, and nothing was made."""
     done = invoke(*words)
     assert said in done.output, done.output
     assert "Traceback" not in done.output
@@ -142,7 +142,7 @@ def test_bad_input_is_one_message_and_its_exit_code(words: list[str], code: int,
         ("users: [{name: me, user: {exec: login}}]", "users.0.user.exec: a mapping with a command"),
     ],
 )
-def test_a_kubeconfig_without_structure_is_told_as_one(text: str, said: str) -> None:
+def test_a_kubeconfig_without_structure_is_reported_as_one(text: str, said: str) -> None:
     """No context is then said not to answer, and none to be unknown."""
     Path("no-kubeconfig").write_text(text)
     for words in (["--all-contexts"], ["--context", "east", "--timeout", "5"]):
@@ -234,7 +234,7 @@ def test_debug_shows_the_traceback() -> None:
     assert done.exit_code == 2
 
 
-def test_a_mistake_of_the_command_itself_is_told_as_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mistake_of_the_command_itself_is_reported_as_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """An unforeseen exception is one line and exit code 3, not a page of traceback."""
 
     def broken(*_: Any) -> None:
@@ -383,7 +383,7 @@ def test_exit_codes_follow_pytest_s(code: int, model: Any, expected: int) -> Non
     assert exit_code(code, model) == expected
 
 
-def test_a_ctrl_c_before_the_first_result_is_told_from_a_collection_error() -> None:
+def test_a_ctrl_c_before_the_first_result_is_distinguished_from_a_collection_error() -> None:
     """pytest ends both with 2; the command knows whether it was interrupted."""
     assert exit_code(2, None, interrupted=True) == 130
     assert exit_code(0, None, interrupted=True) == 0
@@ -415,7 +415,7 @@ def test_tests_of_the_user_keep_their_configuration(tmp_path: Path) -> None:
     assert not [word for word in own if word.startswith(("-c", "--rootdir", "--confcutdir"))]
 
 
-def test_a_state_folder_that_cannot_be_is_told_first(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_state_folder_that_cannot_be_is_reported_first(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Before pytest begins, with the variable that names another one."""
     (tmp_path / "file").touch()
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "file"))

@@ -69,7 +69,7 @@ def test_the_picture_has_a_row_for_each_suite_and_cluster_and_the_worst_finding(
     assert "high: TEN-QUO-001 failed on west: A [bold]quota" in shown
 
 
-def test_the_time_left_is_told_once_there_is_a_pace(output: tuple[int, Path]) -> None:
+def test_the_time_left_is_shown_once_there_is_a_pace(output: tuple[int, Path]) -> None:
     """Nothing is guessed before a twentieth of the work is done; at the end nothing is left."""
     view = ProgressView(output[0])
     view.plan([QUOTA] * 40)

@@ -132,11 +132,11 @@ KEYS = ["subject", "seconds", "rate", "outcomes", "figures", "windows_all", "fau
     )
 )
 def test_whatever_a_record_holds_is_drawn_or_left_out(data: dict[str, Any]) -> None:
-    """No data of a record breaks the report, and no demand without a known verdict is a pass."""
+    """No data of a record breaks the report, and no clause without a known verdict is a pass."""
     line = Timeline.read(data)
     picture = draw(line)
     assert all(re.fullmatch(r"-?[0-9.e+-]+", str(b.x)) for b in picture.boxes)
-    assert Verdict.PASSED not in {d.verdict for d in line.demands}
+    assert Verdict.PASSED not in {d.verdict for d in line.objective}
 
 
 def test_the_page_has_a_row_for_each_probe(both: tuple[Path, Path], tmp_path: Path) -> None:

@@ -155,7 +155,7 @@ def test_rows_have_the_team_of_their_namespace_and_survive_a_filtered_run() -> N
         assert {str(row.workload): row.team for row in rows} == {WEB: "web", CART: "web", DB: "pay"}
 
 
-def drill(title: str, target: str, *, verdict: str = "passed", felt: bool = True, nodes: Data | None = None) -> Path:
+def drill(title: str, target: str, *, verdict: str = "passed", outage: bool = True, nodes: Data | None = None) -> Path:
     """Writes a drill with one fault, whose probe watches `WEB`."""
     folder, time = ROOT / "drill", START + timedelta(days=1)
     steps = [{"name": "Fault", "experiment": {"nodes": nodes}}]
@@ -164,7 +164,7 @@ def drill(title: str, target: str, *, verdict: str = "passed", felt: bool = True
     entries = [
         Plan(name="d", digest=sha256(source).hexdigest(), objectives=(Objective(name="rto", limit=60),)),
         Step(id="1", name="Fault", kind="experiment", cluster="prod", verdict=Verdict.PASSED, details=details),
-        *([Event(kind="service back", time=time, text="3 s after Fault")] if felt else []),
+        *([Event(kind="service back", time=time, text="3 s after Fault")] if outage else []),
         End(status="completed", verdict=Verdict(verdict)),
     ]
     with patch.object(clock, "wall", return_value=time), Record(folder / "record.jsonl", "r") as record:
@@ -182,11 +182,11 @@ def drill(title: str, target: str, *, verdict: str = "passed", felt: bool = True
     ("title", "target", "options", "expected"),
     [
         ("kill pod", "Pod shop/web-5d8f7c9b6d-x2x4z", {}, {"pod": "proved"}),
-        ("kill pod", "Pod shop/web-cache-5d8f7c9b6d-x2x4z", {"felt": False}, {"dependency": "proved"}),
+        ("kill pod", "Pod shop/web-cache-5d8f7c9b6d-x2x4z", {"outage": False}, {"dependency": "proved"}),
         ("stop node", "Node a", {}, {"node": "proved"}),
         ("stop node", "Node a", {"nodes": {"zone": "z"}}, {"zone": "proved"}),
-        ("stop node", "Node a", {"felt": False}, {}),
-        ("drain node", "Node a", {"felt": False, "verdict": "failed"}, {"drain": "failed"}),
+        ("stop node", "Node a", {"outage": False}, {}),
+        ("drain node", "Node a", {"outage": False, "verdict": "failed"}, {"drain": "failed"}),
         ("stop node", "Node a", {"verdict": "inconclusive"}, {}),
         ("cordon node", "Node a", {}, {}),
     ],

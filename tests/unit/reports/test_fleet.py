@@ -70,7 +70,7 @@ def test_the_fleet_comes_first_and_is_escaped() -> None:
 
 
 def test_what_each_context_may_do() -> None:
-    """The verbs of each kind, in the order in which they were asked. A cluster that did not answer, or told only some
+    """The verbs of each kind, in the order in which they were asked. A cluster that did not answer, or gave only some
     of its rights, has question marks: what was not seen is neither allowed nor denied."""
     full = {"get pods": True, "list pods": True, "get nodes": True, "list nodes": True}
     sights = [
@@ -79,8 +79,8 @@ def test_what_each_context_may_do() -> None:
         ClusterStatus("slow", rights={"get pods": True}, unread={"rights": "there was no time left"}),
         ClusterStatus("gone", failure="no answer"),
     ]
-    told = rights(Overview(sights))
-    assert told == [
+    table = rights(Overview(sights))
+    assert table == [
         {"cluster": "admin", "nodes": "all", "pods": "all"},
         {"cluster": "viewer", "nodes": "none", "pods": "list"},
         {"cluster": "slow", "nodes": "?", "pods": "?"},
@@ -88,7 +88,7 @@ def test_what_each_context_may_do() -> None:
     ]
     assert rights(Overview([sights[2]])) == [{"cluster": "slow", "pods": "?"}]
     assert rights(Overview([sights[3]])) == []
-    html = page({"fleet": rows(Overview(sights), NOW), "rights": told})
+    html = page({"fleet": rows(Overview(sights), NOW), "rights": table})
     assert "nodes pods admin all all viewer none list slow ? ?" in words(html[: html.index('id="clusters"')])
 
 

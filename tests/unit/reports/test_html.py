@@ -322,7 +322,7 @@ def test_a_page_of_failures_alone_stays_bounded(checks: int, clusters: int) -> N
 
 
 def test_failures_beyond_the_budget_are_a_line_each(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What is told in short is told in well-formed words, and none is missing."""
+    """Summaries are well-formed, and none is missing."""
     monkeypatch.setattr("pytest_k8sha.reports.html.FAILURE_BUDGET", 10_000)
     text = Page(page_of(*[result(n, count=3, cluster=f"c{m}") for n in range(20) for m in range(2)])).text
     assert [n for n in range(20) if f"TEN-ACC-{n:03d}" not in text] == []

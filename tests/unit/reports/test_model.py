@@ -113,7 +113,7 @@ def test_shards_add_up_and_a_repair_replaces(tmp_path: Path) -> None:
 
 
 def test_what_was_not_evaluated_hides_no_failure() -> None:
-    """A later run that may not do the check leaves its failure standing, and is told beside it."""
+    """A later run that may not do the check leaves its failure standing, and is shown beside it."""
     model = merge([record_of(result("failed", at=1)), record_of(result("not evaluated", at=60), run="r2")])
     assert [r.verdict for r in model.results] == [Verdict.FAILED]
     assert [earlier.verdict for earlier in model.results[0].history] == [Verdict.NOT_EVALUATED]
@@ -231,14 +231,14 @@ def test_one_reason_on_several_clusters_is_one_line() -> None:
     assert f"    2  clusters a and b: {reason}" in lines(merge([record_of(*results)]))
 
 
-def test_a_cluster_that_did_not_come_up_is_told_once() -> None:
+def test_a_cluster_that_did_not_come_up_is_reported_once() -> None:
     """Its tests have no result each; the headline names it, and what passed elsewhere is not all that there was."""
     gone = {"name": "west", "problem": "etcd did not start; remedy: free its port", "unjudged": 88}
     model = merge([record_of(result("passed", "A"), gone=gone)])
     assert headline(model).text == "1 checked, all passed, but west could not be used"
     assert headline(model).more == gone["problem"]
-    told = ["east: 1 checked, all passed", "west: none of 88 checked; 88 not run", f"  {gone['problem']}"]
-    assert lines(model)[1:] == told
+    expected = ["east: 1 checked, all passed", "west: none of 88 checked; 88 not run", f"  {gone['problem']}"]
+    assert lines(model)[1:] == expected
     assert str(gone["problem"]) in render(model)
     assert headline(merge([record_of(gone=gone)])).text == "Nothing was checked: west could not be used"
 
@@ -312,9 +312,9 @@ def test_a_shard_that_died_at_once_is_a_crash(left: bytes, tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(
-    ("status", "before", "told"), [(0, "", False), (5, "", False), (1, "", True), (1, "failed", False)]
+    ("status", "before", "is_reported"), [(0, "", False), (5, "", False), (1, "", True), (1, "failed", False)]
 )
-def test_an_error_that_is_no_result_is_told(status: int, before: str, told: bool, tmp_path: Path) -> None:
+def test_an_error_that_is_no_result_is_reported(status: int, before: str, is_reported: bool, tmp_path: Path) -> None:
     """A file that could not be collected leaves no result; a failure that a later run repaired explains its status."""
     with Record(tmp_path / "r") as record:
         record.append("run.start", {"run": "a"})
@@ -326,7 +326,7 @@ def test_an_error_that_is_no_result_is_told(status: int, before: str, told: bool
         record.append("run.end", {"exitstatus": 0})
     said = headline(reports.load([tmp_path / "r"]))
     assert said.text == "The one check passed on east"
-    assert ("could not be collected" in said.more) is told
+    assert ("could not be collected" in said.more) is is_reported
 
 
 def test_a_changed_record_proves_nothing(tmp_path: Path) -> None:

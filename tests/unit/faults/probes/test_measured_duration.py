@@ -34,7 +34,7 @@ def test_the_whole_error_bar_counts(lo: float, hi: float, verdict: Verdict) -> N
     assert judge.conclude()[0] is verdict
     assert [m.name for m in judge.measures] == (["replaced after"] if math.isfinite(hi) else [])
     line = Timeline.read(judge.timelines[0])
-    assert [(d.text, d.verdict) for d in line.demands] == [("takeover <= 25s", verdict)]
+    assert [(d.text, d.verdict) for d in line.objective] == [("takeover <= 25s", verdict)]
     picture = draw(line)
     assert {"tl-fault", "tl-limit", "tl-maybe"} <= {box.kind for box in picture.boxes}
     assert "latency" not in {label.text for label in picture.labels}
@@ -47,6 +47,6 @@ def test_what_cannot_end_in_time_has_failed() -> None:
         judge, seen="it tolerates that for ever", rule="replaced in time"
     )
     assert judge.conclude()[0] is Verdict.FAILED
-    assert [(d.text, d.verdict) for d in Timeline.read(judge.timelines[0]).demands] == [
+    assert [(d.text, d.verdict) for d in Timeline.read(judge.timelines[0]).objective] == [
         ("replaced <= 420s", Verdict.FAILED)
     ]

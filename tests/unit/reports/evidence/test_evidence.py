@@ -195,7 +195,7 @@ def test_withheld_names_are_in_no_file_and_the_chain_verifies(monkeypatch: pytes
         ("v1.34.3 at 09:00:02 in a.py::test_a, 2026-03-10T09:00:00+00:00", None),
     ],
 )
-def test_addresses_are_told_from_times_and_versions(text: str, expected: str | None) -> None:
+def test_addresses_are_distinguished_from_times_and_versions(text: str, expected: str | None) -> None:
     """The same address has the same pseudonym."""
     assert Pseudonyms([]).text(text) == (expected or text)
 

@@ -363,7 +363,7 @@ def test_a_time_that_no_probe_watches_is_a_row_of_the_report(moment: ObservedTra
     for judge in judges:
         line = Timeline.read(judge.timelines[0])
         assert judge.conclude()[0] is verdict
-        assert [(d.limit, d.value, d.verdict) for d in line.demands] == [(120, (moment.lo, moment.hi), verdict)]
+        assert [(d.limit, d.value, d.verdict) for d in line.objective] == [(120, (moment.lo, moment.hi), verdict)]
         assert line.faults
 
 
