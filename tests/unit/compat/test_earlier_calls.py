@@ -58,7 +58,8 @@ def test_a_timeline_is_built_from_its_fields():
     values += [0.5, (0.01,), (0.02,), (3,), (0,), "web.samples", "abc"]
     timeline = module.Timeline(*values)
     assert [getattr(timeline, name) for name in module.Timeline.model_fields] == values
-    assert module.Timeline(**dict(zip(module.Timeline.model_fields, values, strict=True))) == timeline
+    names = [name.replace("objective", "demands") for name in module.Timeline.model_fields]
+    assert module.Timeline(**dict(zip(names, values, strict=True))) == timeline
     assert (fault.end, window.lasted, demand.value) == (2.0, (0.9, 1.1), (0.9, 1.1))
 
 
