@@ -13,6 +13,7 @@ PARAMETERS = {
     "cli.console": "working(what=title)",
     "cli.fleet": "show(seen=result)",
     "cli.run": "select(what=arguments)",
+    "disaster_recovery.databases.failover_trial": "Case.order(demand=threshold)",
     "disaster_recovery.multicluster.propagation": "missing(wanted=expected,seen=actual)",
     "disaster_recovery.multicluster.table": "rights,rows(seen=overview)",
     "disaster_recovery.failover.mechanisms.base": "status_of(who=source)",

@@ -22,7 +22,6 @@ GONE_DEADLINE = 120.0
 """Seconds to wait for deleted objects to disappear. Namespaces are slow (see `pytest_k8sha.clusters.cluster`)."""
 
 BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("AddOn.background_deletions", tuple)
-"""The API group and name of each resource whose foreground deletion never completes."""
 
 _NAMESPACES = "/api/v1/namespaces"
 

@@ -62,7 +62,7 @@ class OutOfClusterUndo:
 
 @dataclass(frozen=True)
 class UndoHandler:
-    """Undoes one type of fault that API requests alone cannot undo. A system lists these in ``undo_handlers.py``.
+    """Undoes one type of fault that API requests alone cannot undo.
 
     ``name`` matches ``way["of"]`` in the call to `begin`. Journals store it, so it must never change.
     ``handler`` is called with the cluster and that ``way``, and must be idempotent.

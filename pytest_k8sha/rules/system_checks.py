@@ -1,4 +1,4 @@
-"""The checks of outside systems. A system lists them as ``CHECKS`` in its module ``checks.py``.
+"""The checks of outside systems.
 
 The index files in ``suites/`` include the checks of the built-in systems. ``suites/SUITE/test_systems.py`` adds those
 of third-party systems, so pytest and every subcommand find them in the same way.

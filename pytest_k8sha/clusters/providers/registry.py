@@ -1,4 +1,4 @@
-"""The providers by name. A system adds its own in ``providers.py``, a pytest plugin through the hook
+"""The providers by name. A system adds its own in ``provides``, a pytest plugin through the hook
 ``pytest_k8sha_providers``."""
 
 from __future__ import annotations

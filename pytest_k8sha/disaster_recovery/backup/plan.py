@@ -274,7 +274,6 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
 
 
 RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint("StorageSystem.plan_validators")
-"""Functions that validate the files that a plan refers to. They raise `FileProblems`."""
 
 
 def load(path: Path) -> Plan:

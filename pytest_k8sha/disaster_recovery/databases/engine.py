@@ -141,7 +141,7 @@ class Session(Protocol):
 
 @dataclass(frozen=True)
 class Engine:
-    """A database product. A system lists it in ``database_engines.py``."""
+    """A database product."""
 
     name: str
     """The name in reports, such as ``MySQL``."""

@@ -109,9 +109,9 @@ class Case:
         outage, data_loss = replication.outage_remedy or general.outage, replication.loss_remedy or general.data_loss
         return FailoverRemedies(general.engine, outage, data_loss)
 
-    def order(self, demand: TrialThreshold) -> ExperimentSpec:
+    def order(self, threshold: TrialThreshold) -> ExperimentSpec:
         """Returns the experiment that kills or freezes the primary."""
-        return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(demand))
+        return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(threshold))
 
     def await_replicas(self) -> None:
         """Waits until the database is fit for a fault. Raises `K8shaError` unless it has one primary whose writes reach

@@ -35,8 +35,6 @@ ETCD = {"component": "etcd", "tier": "control-plane"}
 """The labels that kubeadm gives etcd pods."""
 
 TEMPLATE_HASH_LABELS: ExtensionPoint[str] = ExtensionPoint("AddOn.template_hash_labels", str)
-"""The labels that distinguish the ReplicaSets of one custom workload, as ``pod-template-hash`` does for a
-Deployment."""
 
 
 class Refused(UsageError):

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class LedgerStore:
-    """A system that ``ledger: {store: NAME}`` can name. A system lists these in ``ledger_stores.py``.
+    """A system that ``ledger: {store: NAME}`` can name.
 
     ``open`` gets the cluster, the namespace and the timeout of a write in seconds. It provides an empty store, whose
     ``str`` names it in reports, and removes it afterwards.

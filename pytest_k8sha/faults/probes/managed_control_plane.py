@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.add_ons import ManagedService
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.rules.workloads import node_roles
@@ -59,7 +59,7 @@ def judge_number(service: ManagedService, servers: list[control_plane.Endpoint])
         )
     else:
         reason = f"{result.seen}; {service.name} runs the API servers, and several of them may share one address"
-        yield Finding.skipped(result.subject, reason)
+        yield Finding.skipped(result.subject, reason, about=result.object)
 
 
 def judge_identities(service: ManagedService, leases: Iterable[Mapping[str, Any]], now: float) -> Iterator[Finding]:
@@ -67,7 +67,13 @@ def judge_identities(service: ManagedService, leases: Iterable[Mapping[str, Any]
     replaces API servers as the load changes, and a Lease remains for an hour."""
     fresh = [lease for lease in leases if control_plane.is_fresh(lease, now)]
     for lease in fresh:
-        seconds = control_plane.age(lease, now)
-        yield Finding.passed(f"Lease {lease['metadata']['name']}", f"renewed {seconds:.0f} s ago")
+        name, seconds = lease["metadata"]["name"], control_plane.age(lease, now)
+        yield Finding.passed(
+            f"Lease {name}",
+            f"renewed {seconds:.0f} s ago",
+            about=ObjectRef("Lease", name, "kube-system", "coordination.k8s.io/v1"),
+        )
     if not fresh:
-        yield Finding.inconclusive("API servers", f"{service.name}, which runs them, shows no fresh Lease")
+        yield Finding.inconclusive(
+            ObjectRef.for_name("API servers"), f"{service.name}, which runs them, shows no fresh Lease"
+        )

@@ -39,7 +39,6 @@ class SupportsListing(Protocol):
 
 
 RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint("StorageSystem.record_stores", tuple)
-"""Pairs of a URL scheme, such as ``s3``, and the function that opens a URL with that scheme."""
 
 
 def open_store(location: str) -> Store:

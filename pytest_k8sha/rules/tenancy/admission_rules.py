@@ -29,7 +29,6 @@ CHANGEABLE = ("image", "labels", "annotations")
 """The mutable fields of a pod, as policy expressions name them."""
 
 ENFORCEMENT_SETTINGS: ExtensionPoint[str] = ExtensionPoint("AddOn.enforcement_settings", str)
-"""The setting that makes a policy of an admission engine deny requests. Remedies quote it."""
 
 
 @dataclass(frozen=True)

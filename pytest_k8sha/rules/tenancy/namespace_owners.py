@@ -29,8 +29,6 @@ COMMON_ADD_ON_NAMESPACES = ("default", "monitoring", "logging", "external-secret
 """Common namespaces of shared add-ons that no system declares."""
 
 ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.namespaces", str)
-"""The usual namespaces of a system, in which ``*`` matches any text. `k8sha tenants find` assigns them to the platform,
-unless a label names a tenant. Unlike `System.namespaces`, they are not excluded from faults and workload checks."""
 PROGRAM = re.compile(r".+-(operator|system|controller)")
 """Names that suggest an add-on, but that a tenant may use too. They count only if no user or group is bound there."""
 

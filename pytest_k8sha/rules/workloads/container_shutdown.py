@@ -23,6 +23,7 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -95,15 +96,16 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
             result = _check_container(workload, container, grace)
             hook = (container.get("lifecycle") or {}).get("preStop")
             if not result.is_passed and not hook and is_placeholder(container):
-                result = Finding.skipped(result.subject, injectors.by_placeholder_image()[container["image"]].shutdown)
+                reason = injectors.by_placeholder_image()[container["image"]].shutdown
+                result = Finding.skipped(result.subject, reason, about=workload)
             elif not result.is_passed and not hook and workload.derived and not custom_kinds.of(workload):
-                result = Finding.skipped(result.subject, "its operator decides how the pods shut down")
+                result = Finding.skipped(result.subject, "its operator decides how the pods shut down", about=workload)
             yield result
     yield from unmanaged_pods.unjudged(inventory)
 
 
 def _check_container(workload: Workload, container: Object, grace: int) -> Finding:
-    name = f"{workload} container {container.get('name')}"
+    name = Subject(f"{workload} container {container.get('name')}", workload)
     rule = "a container that serves waits in preStop until requests stop arriving, and then has time to finish"
     hook = (container.get("lifecycle") or {}).get("preStop") or {}
     command = " ".join((hook.get("exec") or {}).get("command") or [])

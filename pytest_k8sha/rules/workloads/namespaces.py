@@ -7,7 +7,6 @@ from functools import cache
 from pytest_k8sha.core.registry import ExtensionPoint, systems
 
 MANAGED_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.managed_namespaces", str)
-"""The namespaces that a cloud provider or distribution manages: names, or prefixes followed by ``*``."""
 
 
 @cache

@@ -17,7 +17,7 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
@@ -25,6 +25,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
 from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
 
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Object
 
@@ -88,6 +90,11 @@ class TlsHost:
     port: int = 443
     problem: str = ""
     """The reason why the controller is not allowed to read the Secrets."""
+
+    @property
+    def ref(self) -> ObjectRef | None:
+        """The Ingress or Gateway, if ``ingress`` is a `Subject`."""
+        return ref_of(self.ingress)
 
     @property
     def is_listener(self) -> bool:
@@ -151,7 +158,14 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     load_balancers = value_at(ingress, "status.loadBalancer.ingress") or [{}]
     address = str(load_balancers[0].get("ip") or load_balancers[0].get("hostname") or "")
     for host, secrets in secrets_by_host.items():
-        yield TlsHost(subject(ingress), ingress["metadata"]["namespace"], host, tuple(secrets), address, controller)
+        yield TlsHost(
+            Subject(subject(ingress), ingress),
+            ingress["metadata"]["namespace"],
+            host,
+            tuple(secrets),
+            address,
+            controller,
+        )
 
 
 @check(

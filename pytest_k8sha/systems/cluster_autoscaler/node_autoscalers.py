@@ -68,7 +68,7 @@ class ClusterAutoscaler(NodeAutoscaler):
     def workload_blockers(self, workload: Workload) -> Iterator[Finding]:
         if self.annotated_pods(workload, SAFE_TO_EVICT, "false"):
             reason = f"{SAFE_TO_EVICT}=false blocks a scale-down of its nodes, but not other drains"
-            yield Finding.skipped(f"{workload} in a scale-down", reason)
+            yield Finding.skipped(f"{workload} in a scale-down", reason, about=workload)
 
 
 NODE_AUTOSCALERS = [ClusterAutoscaler]

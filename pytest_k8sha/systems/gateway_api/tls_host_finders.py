@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
@@ -27,7 +28,7 @@ def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) ->
     address = next((a["value"] for a in addresses if a.get("type", "IPAddress") in {"IPAddress", "Hostname"}), "")
     namespace, port = objects.namespace_of(listener.parent), listener.spec["port"]
     for host in gateways.hosts_of(listener):
-        yield TlsHost(str(listener), namespace, host, names, address, objects.GROUP, port, problem)
+        yield TlsHost(Subject(listener, listener.parent), namespace, host, names, address, objects.GROUP, port, problem)
 
 
 def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost | Finding]:
@@ -35,12 +36,14 @@ def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost 
     yield from gateways.unreadable(*objects.PARENTS, *objects.HOSTNAME_ROUTES)
     for listener in gateways.routes_by_listener:
         if listener.passthrough:
-            yield Finding.skipped(listener, "it passes TLS through; the backend has the certificate")
+            yield Finding.skipped(
+                listener, "it passes TLS through; the backend has the certificate", about=listener.parent
+            )
         elif listener.spec["protocol"] in {"HTTPS", "TLS"}:
             try:
                 yield from of_listener(gateways, listener)
             except Inconclusive as error:
-                yield Finding.inconclusive(listener, error.problem)
+                yield Finding.inconclusive(listener, error.problem, about=listener.parent)
 
 
 TLS_HOST_FINDERS = [_tls_hosts]

@@ -6,6 +6,7 @@ import importlib.metadata
 import json
 import re
 import sys
+from importlib import import_module
 from importlib.metadata import EntryPoint
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,9 +14,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import extension
+from pytest_k8sha._compat.systems import POINTS
 from pytest_k8sha.cli.run import select
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.undo import UNDO_HANDLERS
 from pytest_k8sha.clusters.undo_names import COMMAND, MESH
 from pytest_k8sha.core import registry
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
@@ -34,6 +37,8 @@ from pytest_k8sha.rules.system_checks import (
     third_party_checks,
 )
 from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.rules.tenancy.namespace_owners import ADD_ON_NAMESPACES
+from pytest_k8sha.rules.workloads.namespaces import MANAGED_NAMESPACES
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.unit.reports.test_model import record_of, result
 
@@ -228,3 +233,91 @@ def test_a_duplicate_undo_handler_is_reported(install: Install, name: str) -> No
 def test_a_broken_system_does_not_block_the_core_undo_handlers(install: Install) -> None:
     install(undo_handlers="import k8sha_missing")
     assert WAYS.get(COMMAND)
+
+
+def declaring(*entries: str) -> str:
+    """Returns an ``__init__.py`` whose system provides the entries."""
+    return (
+        "from pytest_k8sha.extension import AddOn, Lazy, System, UndoHandler\n"
+        f"SYSTEM = System('Widgets', __name__, provides=[{', '.join(entries)}])"
+    )
+
+
+LAZY_HANDLERS = "Lazy('UndoHandler', '.faults:UNDO_HANDLERS')"
+
+
+@pytest.mark.parametrize(
+    "entry", [LAZY_HANDLERS, "Lazy(UndoHandler, 'k8sha_widgets.faults:UNDO_HANDLERS')", "UndoHandler('widget', max)"]
+)
+def test_the_type_selects_the_point(install: Install, entry: str) -> None:
+    install(__init__=declaring(entry), faults=handlers("widget"))
+    assert "widget" in WAYS
+
+
+def test_a_lazy_module_is_imported_only_for_its_own_point(install: Install) -> None:
+    add_on = "AddOn(namespaces=['widgets'], managed_namespaces=Lazy.part('.facts:NAMES'))"
+    install(__init__=declaring(add_on, LAZY_HANDLERS), faults=handlers("widget"), facts="NAMES = ['widgets-*']")
+    assert "widgets" in ADD_ON_NAMESPACES
+    assert {"k8sha_widgets.faults", "k8sha_widgets.facts"}.isdisjoint(sys.modules)
+    assert "widgets-*" in MANAGED_NAMESPACES
+
+
+@pytest.mark.parametrize(
+    "entry", ["Lazy('UndoHandlers', '.faults:X')", "Lazy(int, '.faults:X')", "3", "AddOn(name=[])"]
+)
+def test_an_unknown_type_or_field_is_an_error(install: Install, entry: str) -> None:
+    install(__init__=declaring(entry))
+    with pytest.raises(EnvironmentFailure, match="does not load a System"):
+        registry.systems()
+
+
+@pytest.mark.parametrize(
+    ("modules", "message"),
+    [
+        ({}, "cannot load UNDO_HANDLERS"),
+        ({"faults": ""}, "cannot load UNDO_HANDLERS"),
+        ({"faults": "UNDO_HANDLERS = ['widget']"}, "wrong type"),
+        ({"faults": handlers("widget"), "undo_handlers": handlers("other")}, "does not declare"),
+    ],
+    ids=["no module", "no name", "wrong type", "undeclared module"],
+)
+def test_a_mistake_in_a_declaration_is_an_error(install: Install, modules: dict[str, str], message: str) -> None:
+    install(__init__=declaring(LAZY_HANDLERS), **modules)
+    with pytest.raises(EnvironmentFailure, match=message):
+        UNDO_HANDLERS.items()
+
+
+@pytest.mark.parametrize(
+    ("entry", "message"),
+    [
+        ("AddOn(namespaces=[3])", "wrong type"),
+        ("Lazy('AddOn', '.add_on_namespaces:ADD_ON_NAMESPACES')", "wrong type"),
+        ("AddOn()", "does not declare"),
+    ],
+)
+def test_a_mistake_in_a_field_is_an_error(install: Install, entry: str, message: str) -> None:
+    install(__init__=declaring(entry), add_on_namespaces="ADD_ON_NAMESPACES = ['widgets']")
+    with pytest.raises(EnvironmentFailure, match=message):
+        ADD_ON_NAMESPACES.items()
+
+
+def test_an_item_must_have_the_members_of_its_protocol(install: Install) -> None:
+    install(__init__=declaring("Lazy('Provider', '.clusters:PROVIDER')"), clusters="PROVIDER = object()")
+    with pytest.raises(EnvironmentFailure, match="wrong type"):
+        Registry()
+
+
+def test_a_system_without_declarations_is_read_by_file_name(install: Install) -> None:
+    """Each earlier name leads to the current point, and a third party's own point works too."""
+    names = {**POINTS, "gadgets": "gadgets"}
+    install(**{name: f"{name.upper()} = [{name!r}]" for name in names})
+    [widgets] = [system for system in registry.systems() if not system.built_in]
+    for name, current in names.items():
+        assert name in registry.ExtensionPoint(current).provided_by(widgets)
+        assert name in registry.ExtensionPoint(name).provided_by(widgets)
+
+
+def test_the_removed_module_of_a_built_in_system_imports() -> None:
+    assert import_module("pytest_k8sha.systems.keda.add_on_namespaces").ADD_ON_NAMESPACES == ["keda"]
+    with pytest.raises(ModuleNotFoundError):
+        import_module("pytest_k8sha.systems.keda.sidecar_injectors")

@@ -14,6 +14,7 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core import processes
+from pytest_k8sha.core.registry import TYPE_NAMES
 from pytest_k8sha.core.settings import bundled
 from tests.example_system import CHECK, FIXTURES, MUTANT, PACKAGE, PROJECT, broken
 
@@ -84,3 +85,10 @@ def test_the_manual_quotes_the_example() -> None:
     page = (PROJECT.parents[1] / "docs" / "writing-systems.md").read_text()
     source = (PROJECT / PACKAGE / "checks.py").read_text()
     assert source[source.index("@resource_check") :] in page
+    declaration = (PROJECT / PACKAGE / "__init__.py").read_text()
+    assert declaration[declaration.index("from ") :] in page
+
+
+def test_the_manual_lists_each_type() -> None:
+    page = (PROJECT.parents[1] / "docs" / "writing-systems.md").read_text()
+    assert sorted(name for name in TYPE_NAMES if f"\n| `{name}` |" not in page) == []

@@ -30,7 +30,6 @@ BROKEN = 900.0
 """Seconds after which a pod that is not ready is no longer expected to become ready."""
 
 SWITCHOVER_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("DatabaseSystem.switchover_kinds", tuple)
-"""The custom resources, as (API group, kind), whose operator releases a pod only after a switchover to a replica."""
 
 
 @dataclass(frozen=True)

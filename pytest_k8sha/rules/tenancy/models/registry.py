@@ -1,4 +1,4 @@
-"""The tenancy models by name. A system adds its own in ``tenancy_models.py``, a pytest plugin through the hook
+"""The tenancy models by name. A system adds its own in ``provides``, a pytest plugin through the hook
 ``pytest_k8sha_tenancy_models``."""
 
 from __future__ import annotations
