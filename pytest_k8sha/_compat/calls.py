@@ -103,3 +103,17 @@ finding_field = property(lambda finding: finding.location.field)
 
 def runs_in(self: Any, container: Any) -> Any:
     return _current("rules.workloads.singletons").runs_in(self, container)
+
+
+# The members of the lint rules' earlier results, and of their locations.
+finding_message = property(lambda finding: finding.seen)
+finding_effective_severity = property(lambda finding: finding.severity or finding.rule.severity)
+finding_file = property(lambda finding: finding.location.source.file)
+finding_line = property(lambda finding: finding.location.source.line)
+finding_node = property(lambda finding: finding.location.source.node)
+location_obj = property(lambda location: location.source.obj)
+location_path = property(lambda location: location.source.path)
+location_container = property(lambda location: location.source.container)
+location_node = property(lambda location: location.source.node)
+location_at_line = property(lambda location: location.source.at_line)
+field_path_source = property(lambda path: path)

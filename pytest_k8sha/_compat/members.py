@@ -14,8 +14,13 @@ if TYPE_CHECKING:
 
 MEMBERS = {
     "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
-    "core.finding": {f"Finding.{name}": f":finding_{name}" for name in ("field", "ok", "open")},
     "disaster_recovery.failover.scenarios.trial": {"Trial.felt": "affected_users"},
+    "core.finding": {
+        **{f"Finding.{name}": f":finding_{name}" for name in ("field", "ok", "open")},
+        **{f"Finding.{name}": f":finding_{name}" for name in ("message", "effective_severity", "file", "line", "node")},
+        **{f"Location.{name}": f":location_{name}" for name in ("obj", "path", "container", "node", "at_line")},
+    },
+    "rules.lint.engine.finding": {"FieldPath.source": ":field_path_source"},
     "disaster_recovery.databases.concurrent_writes": {"ConcurrentWrites.await_heard": "await_answers"},
     "clusters.verbs.failures": {"Failure.patience": ":timeout"},
     "plugin.session": {"Session.__init__": ":session", "Session.told": ":session_told"},

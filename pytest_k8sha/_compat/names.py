@@ -183,6 +183,9 @@ NAMES = {
         "REFERENCES": "_compat.constants:REFERENCES",
     },
     "rules.lint.manifest_set": {"CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS"},
+    "rules.lint.mistakes": {"Location": "rules.lint.engine.finding:FieldPath", "Mistake": "_compat.lint:Mistake"},
+    "rules.lint.text_files": {"TextMistake": "_compat.lint:TextMistake"},
+    "systems.vcluster.values": {"ValueMistake": "_compat.lint:ValueMistake"},
     "rules.lint.objects": {
         "GROUPS": "rules.lint.api_versions:GROUPS",
         "SERVED": "rules.lint.api_versions:SERVED",

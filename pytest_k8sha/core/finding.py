@@ -25,6 +25,8 @@ class Location:
     field: str = ""
     file: str = ""
     line: int = 0
+    source: Any = dataclasses.field(default=None, compare=False, repr=False)
+    """The parsed input, from which the linter gets the position in a file. It is not stored."""
 
     def as_dict(self) -> dict[str, Any]:
         return {key: value for key, value in (("field", self.field), ("file", self.file), ("line", self.line)) if value}
@@ -84,6 +86,8 @@ class Finding:
     related: tuple[ObjectRef, ...] = dataclasses.field(default=(), compare=False)
     """Other objects that are involved, such as the workloads of a budget, or the binding that grants a permission."""
     location: Location = dataclasses.field(default=Location(), compare=False)
+    severity: str | None = None
+    """For the finding of a lint rule, a severity that replaces that of the rule."""
 
     @staticmethod
     def passed(subject: Any, seen: str = "", **details: Unpack[Details]) -> Finding:

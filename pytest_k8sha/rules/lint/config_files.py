@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.engine.finding import LintFinding
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, moved, source_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -28,7 +28,7 @@ class ConfigFormat:
 
     recognizes: Callable[[str], bool]
     """Whether a text has this format. It gets every key of every ConfigMap, so it must be fast."""
-    mistakes: Callable[[Location, Scope], Iterable[Mistake]]
+    mistakes: Callable[[FieldPath, Scope], Iterable[Finding]]
     """Gets the location whose ``obj`` is the parsed file. Its fields may have any type."""
     invalid: Rule
     """The rule for a file that the system cannot read."""
@@ -49,18 +49,16 @@ def lint_file(text: Text) -> list[LintFinding] | None:
         return None
     findings = [config_format.invalid.finding(text.path, e.line, e.column, e.field, e.message) for e in errors]
     for mistake, node in _mistakes(config_format, documents, Scope(lambda *_: [])):
-        rule, severity = mistake.rule, mistake.effective_severity
-        details = node.field, mistake.message, mistake.remedy
-        findings.append(LintFinding(text.path, *node.key_place, rule, severity, *details, code=mistake.code))
+        findings.append(LintFinding.of(mistake, text.path, node.key_place, node.field, mistake.seen))
     return list(dict.fromkeys(findings))
 
 
-def lint_config_map(config_map: Object, scope: Scope) -> list[Mistake] | None:
+def lint_config_map(config_map: Object, scope: Scope) -> list[Finding] | None:
     """Returns the mistakes in the configuration files of a ConfigMap; None if it has none."""
     files = [(key, text, match) for key, text in _texts(config_map) if (match := _format_of(text))]
     mistakes = []
     for key, text, config_format in files:
-        at = Location(config_map, ("data", key))
+        at = FieldPath(config_map, ("data", key))
         documents, errors = tree.parse(text)
         for error in errors:
             is_escape = error.fatal and "\\$" in "".join(text.split("\n")[error.line - 1 : error.line])
@@ -69,14 +67,12 @@ def lint_config_map(config_map: Object, scope: Scope) -> list[Mistake] | None:
             message, line = f"{key}: {problem}", at.at_line(max(error.line - 1, 0))
             # An init container or a reloader may render a template before the program reads it.
             severity = "warning" if "{{" in text and error.fatal and not is_escape else config_format.invalid.severity
-            mistakes.append(Mistake(config_format.invalid, "invalid-yaml", line, message, remedy, severity))
+            mistakes.append(config_format.invalid.failed("invalid-yaml", line, message, remedy, severity))
             if is_escape:  # left over from a shell's here-document; the rest of the file can still be checked
                 documents, _ = tree.parse(text.replace("\\$", "$"))
         for mistake, node in _mistakes(config_format, documents, scope):
-            field = f"{node.field}: " if node.field and not mistake.location.path else ""
-            mistakes.append(
-                replace(mistake, location=at.at_line(node.key_place[0] - 1), message=field + mistake.message)
-            )
+            field = f"{node.field}: " if node.field and not source_of(mistake).path else ""
+            mistakes.append(moved(mistake, at.at_line(node.key_place[0] - 1), field))
     return mistakes if files else None
 
 
@@ -98,18 +94,12 @@ def _format_of(text: str) -> ConfigFormat | None:
 
 def _mistakes(
     config_format: ConfigFormat, documents: list[tree.Document], scope: Scope
-) -> Iterator[tuple[Mistake, tree.Node]]:
+) -> Iterator[tuple[Finding, tree.Node]]:
     for root in (document.root for document in documents if document.root.entries):
-        at, mistakes = Location(root.plain(), node=root), list[Mistake]()
+        at, mistakes = FieldPath(root.plain(), node=root), list[Finding]()
         try:
             mistakes.extend(config_format.mistakes(at, scope))
         except (AttributeError, LookupError, TypeError, ValueError):
             message, remedy = "a field has an unexpected type, so the rest was not checked", "correct its type"
-            mistakes.append(Mistake(config_format.invalid, "wrong-type", at, message, remedy, "warning"))
-        for mistake in mistakes:
-            node = mistake.location.node or root
-            for step in mistake.location.path:
-                if (child := node.child(step)) is None:
-                    break
-                node = child
-            yield mistake, node
+            mistakes.append(config_format.invalid.failed("wrong-type", at, message, remedy, "warning"))
+        yield from ((mistake, source_of(mistake).find(root)) for mistake in mistakes)

@@ -9,18 +9,17 @@ from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
-from pytest_k8sha.rules.workloads.objects import display_name
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
-    ObjectRule = Callable[[Object, Scope], Iterable[Mistake]]
+    ObjectRule = Callable[[Object, Scope], Iterable[Finding]]
     ObjectRules = Mapping[tuple[str, str], Sequence[ObjectRule]]
     """Rules by the API group and kind of their objects."""
 
@@ -52,19 +51,19 @@ FRAGILE = Rule(
 )
 
 
-def at(obj: Object, path: str) -> Location:
+def at(obj: Object, path: str) -> FieldPath:
     """Returns the location of a field such as ``spec.replicas``."""
-    return Location(obj, tuple(path.split(".")))
+    return FieldPath(obj, tuple(path.split(".")))
 
 
-def overlapping_ranges(location: Location, pods: Iterable[str], services: Sequence[str]) -> Iterator[Mistake]:
+def overlapping_ranges(location: FieldPath, pods: Iterable[str], services: Sequence[str]) -> Iterator[Finding]:
     """Yields a mistake for each pod range that overlaps a Service range. Raises `ValueError` for an invalid CIDR."""
     for pod_range in pods:
         for service_range in services:
             if ip_network(pod_range, strict=False).overlaps(ip_network(service_range, strict=False)):
                 message = f"the pod range {pod_range} overlaps the Service range {service_range}"
                 remedy = "create the cluster with ranges that do not overlap"
-                yield Mistake(UNUSABLE, "ranges-overlap", location, message, remedy)
+                yield UNUSABLE.failed("ranges-overlap", location, message, remedy)
 
 
 def for_linter(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:
@@ -85,20 +84,19 @@ def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
     if not objects:
         raise NotEvaluated(f"there is no {' and no '.join(kind for _, kind in rules)}")
     for obj, rule in objects:
-        name = display_name(obj)
         if is_being_deleted(obj):
-            judge.skip(name, "it is being deleted")
+            judge.skip(obj, "it is being deleted")
             continue
         before = len(judge.findings)
         try:
             for mistake in rule(obj, scope):
-                judge.bad(name, seen=mistake.message, remedy=mistake.remedy, code=mistake.code)
+                judge.bad(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
         except Inconclusive as reason:
-            judge.unsure(name, str(reason))
+            judge.unsure(obj, str(reason))
         except NotEvaluated as reason:
             del judge.findings[before:]  # the mistakes of a skipped object do not count
-            judge.skip(name, str(reason))
+            judge.skip(obj, str(reason))
         except ValueError as error:
-            judge.unsure(name, f"a field has an invalid value: {redact_text(error)}")
+            judge.unsure(obj, f"a field has an invalid value: {redact_text(error)}")
         if len(judge.findings) == before:
-            judge.ok(name, "no problems found")
+            judge.ok(obj, "no problems found")

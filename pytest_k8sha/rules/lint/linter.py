@@ -199,7 +199,7 @@ def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> 
     for manifest in checked:
         unchecked.pop(id(manifest), None)
     for manifest, violations in definitions.custom_resources(applied):
-        yield from violations
+        yield from (replace(violation, object=manifest.ref) for violation in violations)
         if unchecked.pop(id(manifest), None):
             result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
     for manifest in unchecked.values():
@@ -227,4 +227,5 @@ def _finding(manifest: Manifest | None, rule: Rule, outcome: Finding, first_path
         f"{outcome.subject}: {outcome.seen}{source}",
         outcome.remedy or rule.remedy,
         code=outcome.code,
+        object=manifest.ref if manifest else outcome.object,
     )

@@ -1,51 +1,13 @@
-"""The rules of this package, and the mistakes that they report."""
+"""The lint rules for scripts, databases and storage, which several systems share."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.lint.engine.finding import Rule
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.finding import Severity
-    from pytest_k8sha.rules.workloads.objects import Object
-
-
-@dataclass(frozen=True)
-class Location:
-    """A field of an object. ``line`` counts from 0 within the field's text; None stands for the field itself."""
-
-    obj: Object
-    path: tuple[str | int, ...] = ()
-    container: str = ""
-    line: int | None = None
-    node: Node | None = None
-    """In a configuration file, the parsed YAML at which ``path`` starts; by default its root."""
-
-    def __truediv__(self, step: str | int) -> Location:
-        return Location(self.obj, (*self.path, step), self.container)
-
-    def at_line(self, line: int) -> Location:
-        return replace(self, line=line)
-
-
-@dataclass(frozen=True)
-class Mistake:
-    """A violation of a rule. ``severity`` replaces that of the rule. The texts may name programs, variables, users and
-    paths, but never quote a script or a value, which may contain a password."""
-
-    rule: Rule
-    code: str
-    location: Location
-    message: str
-    remedy: str
-    severity: Severity | None = None
-
-    @property
-    def effective_severity(self) -> Severity:
-        return self.severity or self.rule.severity
 
 
 def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
@@ -161,3 +123,6 @@ RULES = (
     *(HIDDEN_FAILURE, MISSING_PROGRAM, NOT_EXPANDED, UNDEFINED, LOGGED_SECRET, ENDLESS, INCOMPLETE_BACKUP, FORBIDDEN),
     *(CLEANUP, IGNORED, DATA_DIRECTORY, REPLICATION, MEMBERS, VERSIONS, STORAGE),
 )
+
+if TYPE_CHECKING:
+    Mistake = Any

@@ -9,20 +9,19 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import PROBES, Pod, Scope
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
-from pytest_k8sha.rules.workloads.objects import display_name
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, severity_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Container
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object
 
-    ObjectRule = Callable[[Object, Scope], Iterable[Mistake]]
+    ObjectRule = Callable[[Object, Scope], Iterable[Finding]]
 
 
 def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
@@ -126,30 +125,29 @@ def certainty(scope: Scope) -> Severity:
 
 def judge_object(judge: Judge, obj: Object, scope: Scope, rule: ObjectRule, also: Collection[Rule] = ()) -> None:
     """Reports the errors of an object, and its mistakes of the rules in ``also``."""
-    name = display_name(obj)
     try:
-        mistakes = [m for m in rule(obj, scope) if m.effective_severity == "error" or m.rule in also]
+        mistakes = [m for m in rule(obj, scope) if severity_of(m) == "error" or m.rule in also]
     except (AttributeError, LookupError, TypeError, ValueError) as error:
-        judge.unsure(name, f"a field has an unexpected type: {redact_text(error)}")
+        judge.unsure(obj, f"a field has an unexpected type: {redact_text(error)}")
         return
     for mistake in mistakes:
-        judge.bad(name, seen=mistake.message, remedy=mistake.remedy, code=mistake.code)
+        judge.bad(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
     if not mistakes:
-        judge.ok(name, "no rule found an error")
+        judge.ok(obj, "no rule found an error")
 
 
-def value_of(at: Location) -> Any:
+def value_of(at: FieldPath) -> Any:
     """Returns the value at a location whose path has only keys; None if there is none."""
     return value_at(at.obj, ".".join(map(str, at.path))) if at.path else at.obj
 
 
-def release_rule(chart: str, rule: Callable[[Location, Scope], Iterable[Mistake]]) -> ObjectRule:
+def release_rule(chart: str, rule: Callable[[FieldPath, Scope], Iterable[Finding]]) -> ObjectRule:
     """Returns a rule for releases, which applies ``rule`` to the inline values of a chart."""
 
-    def apply(release: Object, scope: Scope) -> Iterator[Mistake]:
+    def apply(release: Object, scope: Scope) -> Iterator[Finding]:
         for name, values in INLINE_VALUES.items():
             if value_at(release, name) == chart and isinstance(value_at(release, values), dict):
-                yield from rule(Location(release, tuple(values.split("."))), scope)
+                yield from rule(FieldPath(release, tuple(values.split("."))), scope)
 
     return apply
 
@@ -157,40 +155,39 @@ def release_rule(chart: str, rule: Callable[[Location, Scope], Iterable[Mistake]
 def container_of(workload: Object, scope: Scope, name: str) -> Container | None:
     """Returns a container of a Deployment or DaemonSet by its name."""
     if any(container["name"] == name for container in value_at(workload, "spec.template.spec.containers") or ()):
-        return next(c for c in Pod(Location(workload, ("spec", "template")), scope).containers if c.name == name)
+        return next(c for c in Pod(FieldPath(workload, ("spec", "template")), scope).containers if c.name == name)
     return None
 
 
-def probe_mistakes(container: Container, port: int | None, *, loopback: bool) -> Iterator[Mistake]:
+def probe_mistakes(container: Container, port: int | None, *, loopback: bool) -> Iterator[Finding]:
     """Compares the HTTP probes with the program's health endpoint. ``port`` is None if it is unknown."""
     for role in PROBES:
         request, at = value_at(container.spec, f"{role}.httpGet") or {}, container.location / role / "httpGet"
         if port and isinstance(request.get("port"), int) and request["port"] != port:
             message = f"its {role} asks port {request['port']}, but the health endpoint is on port {port}"
-            yield Mistake(NEVER_READY, f"wrong-probe-port:{role}", at / "port", message, f"set the port to {port}")
+            yield NEVER_READY.failed(f"wrong-probe-port:{role}", at / "port", message, f"set the port to {port}")
         if request and loopback and not request.get("host"):
             message = f"its {role} goes to the pod's address, but the health endpoint listens only on loopback"
-            yield Mistake(NEVER_READY, f"probe-not-on-loopback:{role}", at, message, "set httpGet.host to 127.0.0.1")
+            yield NEVER_READY.failed(f"probe-not-on-loopback:{role}", at, message, "set httpGet.host to 127.0.0.1")
 
 
-def deployment_mistakes(pod: Pod, need: str) -> Iterator[Mistake]:
+def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
     """Checks a Deployment that the agents depend on. ``need`` says how, such as ``wait for it``."""
     at = pod.location / "spec"
     if not pod.spec.get("hostNetwork"):
         message = f"it needs the pod network, but the agents that provide that network {need}"
-        yield Mistake(NEVER_READY, "no-host-network", at, message, "set hostNetwork: true", "warning")
+        yield NEVER_READY.failed("no-host-network", at, message, "set hostNetwork: true", "warning")
     if not any(_tolerates_not_ready(toleration) for toleration in pod.spec.get("tolerations") or ()):
         message = f"it cannot be scheduled on a new cluster: no node is ready before the agents are, and they {need}"
         remedy = f"add a toleration with key: {NOT_READY_TAINT} and operator: Exists"
-        yield Mistake(NEVER_READY, "not-ready-not-tolerated", at / "tolerations", message, remedy, "warning")
+        yield NEVER_READY.failed("not-ready-not-tolerated", at / "tolerations", message, remedy, "warning")
     strategy = value_at(pod.owner, "spec.strategy") or {}
     unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
     is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
     if pod.spec.get("hostNetwork") and is_rolling and pod.replicas and not scaled(unavailable, pod.replicas, up=False):
-        yield Mistake(
-            NOT_REDUNDANT,
+        yield NOT_REDUNDANT.failed(
             "update-needs-spare-node",
-            Location(pod.owner, ("spec", "replicas")),
+            FieldPath(pod.owner, ("spec", "replicas")),
             f"an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
             f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}",
             "set spec.strategy.rollingUpdate.maxUnavailable to 1",
@@ -202,9 +199,9 @@ def _tolerates_not_ready(toleration: Object) -> bool:
     return matches_key and toleration.get("effect", "") in {"", "NoSchedule"}
 
 
-def unknown_fields(fields: Object, allowed: Collection[str], at: Location, rule: Rule) -> Iterator[Mistake]:
+def unknown_fields(fields: Object, allowed: Collection[str], at: FieldPath, rule: Rule) -> Iterator[Finding]:
     """On a cluster, the API server has removed them. A later release may add a field, so these are warnings."""
     for name in fields:
         if name not in allowed:
             remedy = f"remove it, or use one of {', '.join(sorted(allowed))}"
-            yield Mistake(rule, f"unknown-field:{name}", at / name, f"there is no field {name} here", remedy, "warning")
+            yield rule.failed(f"unknown-field:{name}", at / name, f"there is no field {name} here", remedy, "warning")

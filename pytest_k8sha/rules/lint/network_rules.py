@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules import address_ranges
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.address_ranges import AddressRange
     from pytest_k8sha.rules.lint.engine.finding import Severity
-    from pytest_k8sha.rules.lint.mistakes import Location
 
 
 def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
@@ -79,17 +78,17 @@ POOL = _rule(
 
 
 def range_mistakes(
-    ranges: Iterable[tuple[AddressRange, Location]], neighbours: Iterable[AddressRange]
-) -> Iterator[Mistake]:
+    ranges: Iterable[tuple[AddressRange, FieldPath]], neighbours: Iterable[AddressRange]
+) -> Iterator[Finding]:
     """Reports each range that is invalid, or overlaps a range with another purpose in the same cluster."""
     earlier = list(neighbours)
     for entry, location in ranges:
         if not entry.networks:
-            yield Mistake(RANGES, "invalid-range", location, f"{entry.value!r} is not an address range", _FORM)
+            yield RANGES.failed("invalid-range", location, f"{entry.value!r} is not an address range", _FORM)
         for other in earlier:
             if address_ranges.overlaps_within([entry, other]):
                 message = f"the {address_ranges.NOUNS[entry.purpose]} {entry.value} overlaps the {other}"
-                yield Mistake(RANGES, "ranges-overlap", location, message, "use separate ranges")
+                yield RANGES.failed("ranges-overlap", location, message, "use separate ranges")
         earlier.append(entry)
 
 

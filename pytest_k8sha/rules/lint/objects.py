@@ -9,6 +9,7 @@ from difflib import get_close_matches
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import api_versions, kinds, resource_fields, secret_values, skipped, unrendered
 from pytest_k8sha.rules.lint.engine import structure
@@ -113,9 +114,13 @@ class Manifest:
     def namespace(self) -> str:
         return str(self.data["metadata"].get("namespace") or "")
 
+    @property
+    def ref(self) -> ObjectRef:
+        return ObjectRef(self.kind, self.name, self.namespace, str(self.data["apiVersion"]))
+
     def as_skipped(self, reason: str) -> Skipped:
         """Returns the entry that lists the object as not checked."""
-        name = f"{self.kind} {self.namespace}/{self.name}".replace(" /", " ", 1)
+        name = str(self.ref)
         is_release = self.kind in skipped.RELEASES.get(self.group, ())
         if is_release and reason == skipped.NO_RULE:
             return Skipped("release", name, skipped.NOT_RENDERED, self.path, self.root.line + 1, self.kind)
@@ -269,17 +274,18 @@ def _read_object(result: Document, path: str, root: tree.Node, source: str, *, s
         data = _data(root, dollars) if variables.defaulted else data
     manifest = Manifest(path, root, data, shared, source, has_variables=bool(variables.defaulted))
     if variables.unresolved:
-        result.findings.append(_unresolved(manifest, variables.unresolved[0]))
+        result.findings.append(replace(_unresolved(manifest, variables.unresolved[0]), object=manifest.ref))
         return
     for node in variables.defaulted:
         reason = "values other than the default"
         result.skipped.append(Skipped("variable", variables.describe(node), reason, path, node.line + 1))
+    findings = secret_values.not_encoded(path, root, REFUSED) if (version, kind) == ("v1", "Secret") else []
     if shape is not None:
         report.findings += _check_fields(manifest, shape)
     elif "." in manifest.group and not problem:
-        result.findings += _check_custom_resource(manifest)
-    result.findings += secret_values.not_encoded(path, root, REFUSED) if (version, kind) == ("v1", "Secret") else []
-    result.findings += report.findings
+        findings = _check_custom_resource(manifest)
+    ref = manifest.ref if root.text("metadata", "name") or root.text("metadata", "generateName") else None
+    result.findings += [replace(finding, object=ref) for finding in (*findings, *report.findings)]
     refused = [finding.field for finding in report.findings if finding.rule is REFUSED]
     if kind == "ConfigMap" and refused and all(name.startswith("data.") for name in refused):
         entries = manifest.node("data")[0].entries  # the program's settings can still be checked

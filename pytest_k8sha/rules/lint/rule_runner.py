@@ -10,15 +10,15 @@ from pytest_k8sha.rules.lint.api_versions import class_of
 from pytest_k8sha.rules.lint.config_files import lint_config_map
 from pytest_k8sha.rules.lint.containers import backups, container_spec, health_checks, kubectl, scripts, servers
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
 from pytest_k8sha.rules.lint.tenants.objects import TENANT_RULES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.lint.system_rules import LintRules
     from pytest_k8sha.rules.workloads.objects import Object
@@ -51,13 +51,13 @@ class Outcome:
     unknown: list[tuple[str, str, str]] = field(default_factory=list)
 
 
-def mistakes_of(pod: Pod) -> Iterator[Mistake]:
+def mistakes_of(pod: Pod) -> Iterator[Finding]:
     return (mistake for container in pod.containers for rule in CONTAINER_RULES for mistake in rule(container))
 
 
 def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
     scope = Scope(applied.inventory.objects, lambda group, kind: inputs.by_kind.get((group, kind), []))
-    outcome, mistakes = Outcome(), list["Mistake"]()
+    outcome, mistakes = Outcome(), list["Finding"]()
     manifests = {id(manifest.data): manifest for manifest in applied.manifests}
     for pod in scope.pods:
         mistakes += mistakes_of(pod)
@@ -86,36 +86,24 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
     config_maps, in_text_files = text_files.lint_config_maps(scope.objects("", "ConfigMap"))
     mistakes += in_text_files
     outcome.checked += [manifests[id(config_map)] for config_map in config_maps]
-    outcome.checked += [manifests[id(mistake.location.obj)] for mistake in mistakes]
-    findings = (_finding(mistake, manifests[id(mistake.location.obj)]) for mistake in mistakes)
+    outcome.checked += [manifests[id(source_of(mistake).obj)] for mistake in mistakes]
+    findings = (_finding(mistake, manifests[id(source_of(mistake).obj)]) for mistake in mistakes)
     outcome.findings = list(dict.fromkeys(findings))  # several containers may run one script of a ConfigMap
     return outcome
 
 
 def _subject(manifest: Manifest, container: str = "") -> str:
-    name = f"{manifest.kind} {manifest.namespace}/{manifest.name}".replace(" /", " ", 1)
-    return f"{name} container {container}" if container else name
+    return f"{manifest.ref} container {container}" if container else str(manifest.ref)
 
 
-def _finding(mistake: Mistake, manifest: Manifest) -> LintFinding:
+def _finding(mistake: Finding, manifest: Manifest) -> LintFinding:
     """In a literal block, the finding has the line within the text."""
-    location, node = mistake.location, manifest.root
-    for step in location.path:
-        if (child := node.child(step)) is None:
-            break
-        node = child
+    location = source_of(mistake)
+    node = location.find(manifest.root)
     line, column = node.key_place
     if location.line is not None and node.style == "|":
         line, column = node.place[0] + 1 + location.line, 1
     source = f" (from {manifest.source})" if manifest.source else ""
-    return LintFinding(
-        manifest.path,
-        line,
-        column,
-        mistake.rule,
-        mistake.effective_severity,
-        node.field.removeprefix(manifest.root.field).removeprefix("."),
-        f"{_subject(manifest, location.container)}: {mistake.message}{source}",
-        mistake.remedy,
-        code=mistake.code,
-    )
+    field = node.field.removeprefix(manifest.root.field).removeprefix(".")
+    message = f"{_subject(manifest, location.container)}: {mistake.seen}{source}"
+    return LintFinding.of(mistake, manifest.path, (line, column), field, message)

@@ -11,9 +11,9 @@ from pytest_k8sha.core.registry import ExtensionPoint, systems
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.registry import System
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 
@@ -50,7 +50,7 @@ class Image:
     variables: str = ""
     """A regular expression for the variables that the image sets."""
     server: Server | None = None
-    rules: tuple[Callable[[Container], Iterable[Mistake]], ...] = ()
+    rules: tuple[Callable[[Container], Iterable[Finding]], ...] = ()
     """Each is called for every container with this image."""
 
 
@@ -79,7 +79,7 @@ class LintRules:
     """Those of its programs that copy a backup to remote storage."""
     images: tuple[Image, ...] = ()
     dumps: tuple[Dump, ...] = ()
-    objects: Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Mistake]]] = field(default_factory=dict)
+    objects: Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding]]] = field(default_factory=dict)
     """Rules by the API group and kind of their objects. The fields of a custom resource may have any type."""
 
 

@@ -6,12 +6,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy import grants, resource_limits
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.rbac_public import ALL_ACCOUNTS, PUBLIC_SUBJECTS, Roles, account_namespace, subjects_of
 from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
+from pytest_k8sha.rules.workloads.objects import subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -62,13 +64,13 @@ def _bindings(applied: ManifestSet, selected: Callable[[str], bool]) -> Iterator
 
 def _without_finding(manifest: Manifest, roles: Roles) -> Finding:
     """Passes only if the manifests show all rules of the binding's role."""
-    name, role = f"{manifest.kind} {manifest.namespace}/{manifest.name}", roles.of(manifest.data)
+    name, role = subject(manifest.data), roles.of(manifest.data)
     reference = "{kind} {name}".format_map(manifest.data["roleRef"])
     if role is None:
-        return Finding.inconclusive(name, f"{reference} is not in the manifests")
+        return Finding.inconclusive(name, f"{reference} is not in the manifests", about=manifest)
     if role.get("aggregationRule"):
-        return Finding.inconclusive(name, f"{reference} also aggregates ClusterRoles of the cluster")
-    return Finding.passed(name, "it grants only public information")
+        return Finding.inconclusive(name, f"{reference} also aggregates ClusterRoles of the cluster", about=manifest)
+    return Finding.passed(name, "it grants only public information", about=manifest)
 
 
 def default_accounts(applied: ManifestSet) -> Iterator[Finding]:
@@ -80,8 +82,9 @@ def default_accounts(applied: ManifestSet) -> Iterator[Finding]:
             continue
         names = ", ".join(name if name.startswith("Group ") else "ServiceAccount default" for name in subjects)
         yield Finding.failed(
-            f"{manifest.kind} {manifest.namespace}/{manifest.name}",
+            subject(manifest.data),
             f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}",
+            about=manifest,
             field="subjects",
             code="default-account-bound",
         )
@@ -106,8 +109,8 @@ def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
 
 
 def _failed(manifest: Manifest, grant: Grant, field: str) -> Finding:
-    name = f"{manifest.kind} {manifest.namespace}/{manifest.name}"
-    return Finding.failed(name, grant.description, remedy=grant.remedy, field=field, code=grant.code)
+    name = subject(manifest.data)
+    return Finding.failed(name, grant.description, about=manifest, remedy=grant.remedy, field=field, code=grant.code)
 
 
 def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
@@ -152,13 +155,14 @@ def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
         policies += [written] if written and applied.shows_pods(manifest.namespace) else []
     without_pods = {str(written): reason for written, reason in unused(policies, _pods(applied))}
     for written in policies:
+        ref = ObjectRef("NetworkPolicy", written.name, written.namespace, f"{NETWORKING}/v1")
         if str(written) in without_pods and _has_pod_controller(applied, written.namespace):
             reason = f"a workload of {written.namespace} may create pods that no manifest shows"
-            yield Finding.inconclusive(f"NetworkPolicy {written}", reason)
+            yield Finding.inconclusive(ref, reason)
             continue
         yield Finding.that(
             str(written) not in without_pods,
-            f"NetworkPolicy {written}",
+            ref,
             without_pods.get(str(written), "it selects pods"),
             remedy="make spec.podSelector match spec.template.metadata.labels of the intended pods",
             field="spec.podSelector",
@@ -225,7 +229,7 @@ def quotas(applied: ManifestSet) -> Iterator[Finding]:
         pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
         yield Finding.that(
             not unbounded,
-            f"ResourceQuota {namespace}/{written[0].name}",
+            ObjectRef("ResourceQuota", written[0].name, namespace),
             "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited",
             remedy=QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded),
             field="spec.hard",

@@ -5,18 +5,17 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 from pathlib import PurePath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.lint import skipped
-from pytest_k8sha.rules.lint.engine.finding import LintFinding
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, moved, source_of
 from pytest_k8sha.rules.lint.network_rules import SYNTAX
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.objects import Object
 
 _SEPARATOR = re.compile(r"^(?=---[ \t]*\r?$)", re.MULTILINE)
@@ -37,22 +36,9 @@ class TextFile:
         """Whether another program renders it first. Its lines may then be missing or repeated."""
         return bool(_TEMPLATE.search(self.text))
 
-
-@dataclass(frozen=True)
-class TextMistake:
-    """``line`` counts from 0. ``severity`` replaces that of the rule. The message must not quote a password."""
-
-    rule: Rule
-    code: str
-    file: TextFile
-    line: int
-    message: str
-    remedy: str
-    severity: Severity | None = None
-
-    @property
-    def effective_severity(self) -> Severity:
-        return self.severity or self.rule.severity
+    def at_line(self, line: int) -> FieldPath:
+        """``line`` counts from 0."""
+        return FieldPath({}, line=line, file=self)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,7 +49,7 @@ class TextFormat:
     names: re.Pattern[str]
     content: re.Pattern[str]
     """Finds a line that only this format has. It searches every key of every ConfigMap, so it must be fast."""
-    mistakes: Callable[[Sequence[TextFile]], Iterable[TextMistake]]
+    mistakes: Callable[[Sequence[TextFile]], Iterable[Finding]]
     """Gets all files of the format at once, without templates, so that it can compare those of several hosts."""
     section: re.Pattern[str] = re.compile(r"(?m)^[ \t]*[^\s#]")
     """Finds the start of a section. A file without one, as after a failed export, is not checked."""
@@ -115,7 +101,7 @@ def extract(path: str, text: str) -> tuple[list[TextFile], str]:
     return files, "".join(rest) if files else text
 
 
-def mistakes_in(files: Iterable[TextFile]) -> Iterator[TextMistake]:
+def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
     by_format: dict[TextFormat, dict[TextFile, TextFile]] = {}
     for file in files:
         if not file.is_template and (text_format := _format_of(file)):
@@ -124,20 +110,23 @@ def mistakes_in(files: Iterable[TextFile]) -> Iterator[TextMistake]:
                 cause = "its lines end with CR alone" if has_only_cr else "it starts with a byte order mark"
                 message = f"{text_format.program} misreads the file, because {cause}"
                 remedy = "save it as UTF-8 without a byte order mark, and with LF line endings"
-                yield TextMistake(SYNTAX, "file-encoding", file, 0, message, remedy)
+                yield SYNTAX.failed("file-encoding", file.at_line(0), message, remedy)
             readable = replace(file, text=file.text.replace("\r", "\n")) if has_only_cr else file
             by_format.setdefault(text_format, {})[readable] = file
     for text_format, members in by_format.items():
-        for mistake in text_format.mistakes(list(members)):
-            yield replace(mistake, file=members[mistake.file], line=mistake.line + mistake.file.first_line)
+        for finding in text_format.mistakes(list(members)):
+            file, line = _place(finding)
+            yield moved(finding, members[file].at_line(line + file.first_line))
+
+
+def _place(finding: Finding) -> tuple[TextFile, int]:
+    at = source_of(finding)
+    return cast("TextFile", at.file), at.line or 0
 
 
 def findings_in(files: Iterable[TextFile]) -> list[LintFinding]:
     """Lints plain files."""
-    return [
-        LintFinding(m.file.name, m.line + 1, 1, m.rule, m.effective_severity, "", m.message, m.remedy, code=m.code)
-        for m in mistakes_in(files)
-    ]
+    return [LintFinding.of(f, f.location.file, (f.location.line, 1), "", f.seen) for f in mistakes_in(files)]
 
 
 def templates_in(config_map: Object, text_format: TextFormat) -> list[str]:
@@ -153,16 +142,16 @@ def unchecked_in(config_map: Object, formats: Iterable[TextFormat] = TEXT_FORMAT
 
 def lint_config_maps(
     config_maps: Iterable[Object], formats: Iterable[TextFormat] = TEXT_FORMATS
-) -> tuple[list[Object], list[Mistake]]:
+) -> tuple[list[Object], list[Any]]:
     """Returns the ConfigMaps that hold such a file that was checked, and the mistakes in them."""
     locations = {
-        file: Location(config_map, ("data", key))
+        file: FieldPath(config_map, ("data", key))
         for config_map in config_maps
         for key, text in (config_map.get("data") or {}).items()
         if isinstance(text, str) and _format_of(file := TextFile(str(key), text), formats) and not file.is_template
     }
-    mistakes = [
-        Mistake(m.rule, m.code, replace(locations[m.file], line=m.line), m.message, m.remedy, m.severity)
-        for m in mistakes_in(locations)
-    ]
+    mistakes = []
+    for finding in mistakes_in(locations):
+        file, line = _place(finding)
+        mistakes.append(moved(finding, locations[file].at_line(line)))
     return [location.obj for file, location in locations.items() if not why_unchecked(file, formats)], mistakes

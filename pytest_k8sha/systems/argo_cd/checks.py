@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]
@@ -51,7 +51,7 @@ def _applications(application_set: Object, _: Scope) -> Iterator[Problem]:
         raise NoStatus(f"Argo CD does not report yet that these Applications are healthy: {', '.join(pending)}")
 
 
-def _settings(application_set: Object, scope: Scope) -> Iterator[Mistake]:
+def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
     yield from RULES[GROUP, "ApplicationSet"](application_set, scope)
     if overrides_template(application_set["spec"]):
         raise Skipped("its template was not checked, because templatePatch or a generator overrides it")

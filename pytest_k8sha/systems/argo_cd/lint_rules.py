@@ -6,13 +6,14 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -33,29 +34,29 @@ def _has_value(node: object) -> bool:
     return any(map(_has_value, node.values())) if isinstance(node, dict) else bool(node)
 
 
-def application_set(obj: Object, _: Scope) -> Iterator[Mistake]:
-    spec, at = obj.get("spec") or {}, Location(obj, ("spec",))
+def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
+    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     generators = spec.get("generators") or []
     for index, generator in enumerate(generators):
         if (count := len(value_at(generator, "matrix.generators") or [])) not in {0, 2}:  # 0 is a placeholder
             message = f"a matrix needs exactly two generators, and this one has {count}"
-            yield Mistake(
-                REJECTED, "matrix-size", at / "generators" / index, message, "combine two; nest a matrix for a third"
+            yield REJECTED.failed(
+                "matrix-size", at / "generators" / index, message, "combine two; nest a matrix for a third"
             )
     if overrides_template(spec):
         return
     destination, name = value_at(spec, "template.spec.destination") or {}, value_at(spec, "template.metadata.name")
     if destination.get("name") and destination.get("server"):
         message = "the destination has both name and server, so Argo CD rejects each Application"
-        yield Mistake(REJECTED, "two-destinations", at / "template" / "spec" / "destination", message, "remove one")
+        yield REJECTED.failed("two-destinations", at / "template" / "spec" / "destination", message, "remove one")
     elements = [e for g in generators if "selector" not in g for e in value_at(g, "list.elements") or []]
     if name and "{{" not in name and len(elements) > 1:
         message = f"all {len(elements)} Applications get the same name, so Argo CD creates at most one"
         remedy = "put a parameter that differs for each element into the name"
-        yield Mistake(NOT_PLACED, "same-name", at / "template" / "metadata" / "name", message, remedy)
+        yield NOT_PLACED.failed("same-name", at / "template" / "metadata" / "name", message, remedy)
     for path in _PLACED_BY:
         yield from _parameters(
-            spec, str(value_at(spec, f"template.{path}") or ""), Location(obj, ("spec", "template", *path.split(".")))
+            spec, str(value_at(spec, f"template.{path}") or ""), FieldPath(obj, ("spec", "template", *path.split(".")))
         )
 
 
@@ -69,25 +70,25 @@ def _provided(generator: Object) -> frozenset[str] | None:
     return frozenset(key.partition(".")[0] for element in elements for key in element)
 
 
-def _parameters(spec: Object, text: str, at: Location) -> Iterator[Mistake]:
+def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
     is_go = bool(spec.get("goTemplate"))
     provided = [names for generator in spec.get("generators") or [] if (names := _provided(generator))]
     for match in _PARAMETER.finditer(text):
         dot, name = match.groups()
         if dot and not is_go:
             message = f"{match[0]} is left as text, because goTemplate is not set"
-            yield Mistake(
-                NOT_PLACED, "template-syntax", at, message, "set spec.goTemplate: true, or remove the dot", "warning"
+            yield NOT_PLACED.failed(
+                "template-syntax", at, message, "set spec.goTemplate: true, or remove the dot", "warning"
             )
         elif is_go and not dot and any(name in names for names in provided):
             message = f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
-            yield Mistake(NOT_PLACED, "template-syntax", at, message, f"write a dot before {name}")
+            yield NOT_PLACED.failed("template-syntax", at, message, f"write a dot before {name}")
         elif is_go == bool(dot) and (lacking := [names for names in provided if name not in names]):
             has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
             if not has_condition:
                 message = f"a generator has no parameter {name}"
-                yield Mistake(
-                    NOT_PLACED, f"unknown-parameter:{name}", at, message, f"use one of {', '.join(sorted(lacking[0]))}"
+                yield NOT_PLACED.failed(
+                    f"unknown-parameter:{name}", at, message, f"use one of {', '.join(sorted(lacking[0]))}"
                 )
 
 

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.extension import NotEvaluated, check
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.objects import display_name, subject
+from pytest_k8sha.rules.lint.engine.finding import severity_of
+from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
 from pytest_k8sha.systems.argo_workflows.lint_rules import mistakes
 
@@ -34,18 +35,17 @@ def check_workflows(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(lambda group, kind: stored.get(kind, []) if group == GROUP else [])
     accounts = {subject(account) for account in cluster.resource("v1", "ServiceAccount").list()}
     for obj in (obj for objects in stored.values() for obj in objects):
-        name = display_name(obj)
         try:
-            errors = [m for m in mistakes(obj, scope) if m.effective_severity == "error"]
-            problems = [*((m.code, m.message, m.remedy) for m in errors), *_missing(obj, scope, accounts)]
+            errors = [m for m in mistakes(obj, scope) if severity_of(m) == "error"]
+            problems = [*((m.code, m.seen, m.remedy) for m in errors), *_missing(obj, scope, accounts)]
         except (AttributeError, LookupError, TypeError):  # the minimal CRDs have no schema
-            judge.unsure(name, "a required field is missing, or a field has the wrong type")
+            judge.unsure(obj, "a required field is missing, or a field has the wrong type")
             continue
         if problems:
             codes, messages, remedies = (dict.fromkeys(column) for column in zip(*problems, strict=True))
-            judge.bad(name, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes))
+            judge.bad(obj, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes))
         else:
-            judge.ok(name, "its templates, parameters and service accounts exist")
+            judge.ok(obj, "its templates, parameters and service accounts exist")
 
 
 def _missing(obj: Object, scope: Scope, accounts: Collection[str]) -> Iterator[tuple[str, str, str]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.lint.mistakes import Location
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -12,18 +12,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
 
-def spec_of(obj: Object) -> tuple[Object, Location]:
+def spec_of(obj: Object) -> tuple[Object, FieldPath]:
     if obj["kind"] == "CronWorkflow":
-        return obj["spec"]["workflowSpec"], Location(obj, ("spec", "workflowSpec"))
-    return obj["spec"], Location(obj, ("spec",))
+        return obj["spec"]["workflowSpec"], FieldPath(obj, ("spec", "workflowSpec"))
+    return obj["spec"], FieldPath(obj, ("spec",))
 
 
-def templates(obj: Object) -> list[tuple[Object, Location]]:
+def templates(obj: Object) -> list[tuple[Object, FieldPath]]:
     spec, at = spec_of(obj)
     return [(template, at / "templates" / index) for index, template in enumerate(spec.get("templates") or [])]
 
 
-def calls(template: Object, at: Location) -> Iterator[tuple[Object, Location]]:
+def calls(template: Object, at: FieldPath) -> Iterator[tuple[Object, FieldPath]]:
     """Yields the steps or tasks of a template."""
     for row, group in enumerate(template.get("steps") or []):
         yield from ((step, at / "steps" / row / index) for index, step in enumerate(group))

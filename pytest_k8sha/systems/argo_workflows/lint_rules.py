@@ -10,12 +10,12 @@ from pytest_k8sha.systems.argo_workflows.references import broken_references
 from pytest_k8sha.systems.argo_workflows.scripts import script_mistakes
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Mistake
 
 
-def mistakes(obj: Object, scope: Scope) -> list[Mistake]:
+def mistakes(obj: Object, scope: Scope) -> list[Finding]:
     return [*broken_references(obj, scope), *script_mistakes(obj, scope)]
 
 

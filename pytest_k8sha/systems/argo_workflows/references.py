@@ -6,16 +6,15 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.systems.argo_workflows import GROUP, definitions
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Location
 
 CANNOT_START = Rule(
     "LNT-100",
@@ -28,7 +27,7 @@ CANNOT_START = Rule(
 _PARAMETER = re.compile(r"\{\{\s*(inputs|workflow)\.parameters\.([\w-]+)\s*\}\}")
 
 
-def broken_references(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
     """A template that is not in ``scope`` may exist elsewhere, and a name with ``{{`` is known only at run time."""
     spec, at = definitions.spec_of(obj)
     if "workflowTemplateRef" in spec:
@@ -36,7 +35,7 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Mistake]:
     is_template, templates = obj["kind"].endswith("Template"), definitions.templates(obj)
     by_name = {template["name"]: template for template, _ in templates}
     if not is_template and not spec.get("entrypoint"):
-        yield Mistake(CANNOT_START, "no-entrypoint", at, "it has no entrypoint", "name a template in entrypoint")
+        yield CANNOT_START.failed("no-entrypoint", at, "it has no entrypoint", "name a template in entrypoint")
     for key in ("entrypoint", "onExit"):
         if spec.get(key):  # a template gets its arguments when it is submitted
             arguments = None if is_template else definitions.parameters(spec, "arguments")
@@ -50,15 +49,15 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Mistake]:
                 if name not in defined.get(source, [name]) and name != "json":
                     message = f"template {template['name']} uses {source}.parameters.{name}, which is not defined"
                     remedy = f"add it to {'the inputs of the template' if source == 'inputs' else 'the arguments'}"
-                    yield Mistake(CANNOT_START, f"undefined-parameter:{name}", location, message, remedy)
+                    yield CANNOT_START.failed(f"undefined-parameter:{name}", location, message, remedy)
         for call, call_at in calls:
             yield from _step(call, call_at, by_name, scope)
             for name in set(call.get("dependencies") or []) - {task["name"] for task, _ in calls}:
                 message = f"task {call['name']} depends on {name}, which is not a task of its template"
-                yield Mistake(CANNOT_START, f"undefined-task:{name}", call_at / "dependencies", message, "correct it")
+                yield CANNOT_START.failed(f"undefined-task:{name}", call_at / "dependencies", message, "correct it")
 
 
-def _step(step: Object, at: Location, local: dict[str, Object], scope: Scope) -> Iterator[Mistake]:
+def _step(step: Object, at: FieldPath, local: dict[str, Object], scope: Scope) -> Iterator[Finding]:
     arguments = definitions.parameters(step, "arguments")
     if name := step.get("template"):
         yield from _call(name, local, arguments, at / "template")
@@ -69,14 +68,14 @@ def _step(step: Object, at: Location, local: dict[str, Object], scope: Scope) ->
             yield from _call(reference["template"], templates, arguments, at / "templateRef")
 
 
-def _call(name: str, templates: dict[str, Object], arguments: Object | None, at: Location) -> Iterator[Mistake]:
+def _call(name: str, templates: dict[str, Object], arguments: Object | None, at: FieldPath) -> Iterator[Finding]:
     if "{{" in name:
         return
     if name not in templates:
         remedy = f"define it, or use one of: {', '.join(templates)}"
-        yield Mistake(CANNOT_START, f"undefined-template:{name}", at, f"there is no template {name}", remedy)
+        yield CANNOT_START.failed(f"undefined-template:{name}", at, f"there is no template {name}", remedy)
     elif arguments is not None:
         for key, parameter in definitions.parameters(templates[name], "inputs").items():
             if key not in arguments and not parameter.keys() & {"value", "default", "valueFrom"}:
                 message = f"template {name} needs the parameter {key}, which is not passed to it"
-                yield Mistake(CANNOT_START, f"missing-argument:{key}", at, message, f"add {key} to the arguments")
+                yield CANNOT_START.failed(f"missing-argument:{key}", at, message, f"add {key} to the arguments")

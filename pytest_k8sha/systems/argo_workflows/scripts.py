@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.lint.containers import kubectl, shell
 from pytest_k8sha.rules.lint.containers.pods import SHELLS, Script, script_of
 from pytest_k8sha.rules.lint.containers.scripts import option_state
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.systems.argo_workflows import definitions
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
@@ -39,16 +39,16 @@ INEFFECTIVE = Rule(
 _CHANGES = frozenset({"apply", "delete", "drain", "patch", "rollout", "scale"})
 
 
-def script_mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = definitions.spec_of(obj)
-    changes, empty_checks = False, list[tuple[str, Location]]()
+    changes, empty_checks = False, list[tuple[str, FieldPath]]()
     for template, location in definitions.templates(obj):
         if (script := _script(template, location)) is None:
             continue
         yield from _ignored_failures(script, template["name"])
         if re.search(r"notif|alert|(^|-)page(-|$)", template["name"]) and _only_prints(script):
             message = f"template {template['name']} only prints text, and sends no notification"
-            yield Mistake(INEFFECTIVE, "sends-nothing", script.location, message, "send a request with curl --fail")
+            yield INEFFECTIVE.failed("sends-nothing", script.location, message, "send a request with curl --fail")
         elif re.match(r"detect|verif|validat|check", template["name"]) and _only_prints(script):
             empty_checks.append((template["name"], script.location))
         calls = [call for call in script.runs("kubectl") if "version" not in call.argv]
@@ -57,20 +57,20 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
             yield from _access(script, template, spec, scope)
     for name, location in empty_checks if changes else ():
         message = f"template {name} only prints text, so it succeeds whatever the state of the service is"
-        yield Mistake(INEFFECTIVE, "checks-nothing", location, message, "request the service with curl --fail")
+        yield INEFFECTIVE.failed("checks-nothing", location, message, "request the service with curl --fail")
     if changes and not (spec.get("onExit") or spec.get("hooks")):
         message = "it changes workloads and has no exit handler, so no notification is sent when a step fails"
-        yield Mistake(INEFFECTIVE, "no-exit-handler", at, message, "add onExit with a notification", "note")
+        yield INEFFECTIVE.failed("no-exit-handler", at, message, "add onExit with a notification", "note")
     if changes and "activeDeadlineSeconds" not in str(spec) and "'timeout'" not in str(spec):
         message = "it changes workloads and has no deadline, so a step whose pod cannot start waits forever"
-        yield Mistake(INEFFECTIVE, "no-deadline", at, message, "set activeDeadlineSeconds below the RTO", "note")
+        yield INEFFECTIVE.failed("no-deadline", at, message, "set activeDeadlineSeconds below the RTO", "note")
     if changes and obj["kind"] == "Workflow" and "generateName" not in obj["metadata"]:
         message = "it runs as soon as it is applied, and its fixed name keeps it from running again"
         remedy = "make it a WorkflowTemplate, and submit that for each incident"
-        yield Mistake(INEFFECTIVE, "runs-once", Location(obj, ("kind",)), message, remedy)
+        yield INEFFECTIVE.failed("runs-once", FieldPath(obj, ("kind",)), message, remedy)
 
 
-def _script(template: Object, at: Location) -> Script | None:
+def _script(template: Object, at: FieldPath) -> Script | None:
     if source := template.get("script"):
         program, *options = source.get("command") or [""]
         if (name := program.rpartition("/")[2]) not in SHELLS or not (text := source.get("source")):
@@ -87,7 +87,7 @@ def _only_prints(script: Script) -> bool:
     return bool(script.commands) and all(c.program in {"echo", "printf"} and not c.output for c in script.commands)
 
 
-def _ignored_failures(script: Script, name: str) -> Iterator[Mistake]:
+def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
     """Without ``set -e``, the exit code of a script is that of its last command."""
     options = (script.options, *(command.argv[1:] for command in script.runs("set")))
     if any(option_state(arguments, "e", "errexit") for arguments in options) or script.is_open:
@@ -104,18 +104,17 @@ def _ignored_failures(script: Script, name: str) -> Iterator[Mistake]:
         if not is_tested and (verifies or matters):
             message = f"template {name} succeeds even if {command.program} fails, because its script ends with echo"
             severity: Severity = "error" if verifies else "warning"
-            yield Mistake(CANNOT_FAIL, "ignored-failure", script.at(command), message, CANNOT_FAIL.remedy, severity)
+            yield CANNOT_FAIL.failed("ignored-failure", script.at(command), message, CANNOT_FAIL.remedy, severity)
             return
 
 
-def _access(script: Script, template: Object, spec: Object, scope: Scope) -> Iterator[Mistake]:
+def _access(script: Script, template: Object, spec: Object, scope: Scope) -> Iterator[Finding]:
     calls, obj = script.runs("kubectl"), script.location.obj
     at, namespace = script.at(calls[0]), obj["metadata"].get("namespace", "")
     bindings = (*scope.objects(kubectl.RBAC, "RoleBinding"), *scope.objects(kubectl.RBAC, "ClusterRoleBinding"))
     is_bound = any(subject["name"] == "default" for binding in bindings for subject in binding.get("subjects") or [])
     if not (template.get("serviceAccountName") or spec.get("serviceAccountName") or is_bound):
-        yield Mistake(
-            INEFFECTIVE,
+        yield INEFFECTIVE.failed(
             "default-service-account",
             at,
             f"template {template['name']} runs kubectl without serviceAccountName; unless the controller sets one, "
@@ -125,8 +124,7 @@ def _access(script: Script, template: Object, spec: Object, scope: Scope) -> Ite
         )
     targeted = [call for call in calls if "parameters." in " ".join(call.argv) and _CHANGES & {*call.argv}]
     if unqualified := [call for call in targeted if not call.option("-n", "--namespace", "-f")]:
-        yield Mistake(
-            INEFFECTIVE,
+        yield INEFFECTIVE.failed(
             "workflow-namespace",
             script.at(unqualified[0]),
             f"kubectl has no --namespace, so it finds its target only in the workflow's own namespace {namespace}",

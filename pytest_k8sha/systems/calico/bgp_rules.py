@@ -8,7 +8,7 @@ from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NO_ROUTES, REJECTED, certainty, is_cluster
 from pytest_k8sha.systems.calico.objects import matches, of_kind, selector_mistakes
 from pytest_k8sha.systems.calico.pool_rules import ignored_name, uses
@@ -16,6 +16,7 @@ from pytest_k8sha.systems.calico.pool_rules import ignored_name, uses
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -26,24 +27,24 @@ EXCLUSIVE = (("node", "nodeSelector"), ("peerIP", "peerSelector"), ("asNumber", 
 OLD_ROLE = "node-role.kubernetes.io/master"
 
 
-def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = configuration.get("spec") or {}, Location(configuration, ("spec",))
+def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = configuration.get("spec") or {}, FieldPath(configuration, ("spec",))
     yield from ignored_name(configuration)
     if name_of(configuration) != "default":
         for field in filter(spec.__contains__, DEFAULT_ONLY):
             message = f"only the BGPConfiguration default can have {field}"
-            yield Mistake(REJECTED, f"not-default:{field}", at / field, message, "move it there")
+            yield REJECTED.failed(f"not-default:{field}", at / field, message, "move it there")
         return
     has_mesh, pools = spec.get("nodeToNodeMeshEnabled") is not False, of_kind(scope, "IPPool")
     for field in () if has_mesh else filter(spec.__contains__, MESH_ONLY):
-        yield Mistake(REJECTED, f"no-mesh:{field}", at / field, f"{field} needs nodeToNodeMeshEnabled", "remove it")
+        yield REJECTED.failed(f"no-mesh:{field}", at / field, f"{field} needs nodeToNodeMeshEnabled", "remove it")
     for field in ADVERTISED:
         for index, entry in enumerate(spec.get(field) or ()):
             try:
                 ip_network("::/0" if "$" in str(entry) else entry["cidr"], strict=False)
             except (KeyError, TypeError, ValueError):
                 remedy = "write an entry such as {cidr: 10.96.0.0/12}"
-                yield Mistake(REJECTED, "invalid-cidr", at / field / index, "the entry has no valid cidr", remedy)
+                yield REJECTED.failed("invalid-cidr", at / field / index, "the entry has no valid cidr", remedy)
     if of_kind(scope, "BGPPeer") or not pools:  # manifests without a pool show only a part of the configuration
         return
     no_peer = "there is no BGPPeer" if is_cluster(scope) else "these manifests have no BGPPeer"
@@ -51,29 +52,29 @@ def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Mist
     if not has_mesh and spec.get("programClusterRoutes") != "Disabled" and (pool := next(routed, None)):
         message = f"the mesh is off and {no_peer}, so no node learns the routes of IPPool {name_of(pool)}"
         remedy = "add the BGPPeers before you turn the mesh off"
-        yield Mistake(NO_ROUTES, "no-peers", at / "nodeToNodeMeshEnabled", message, remedy, certainty(scope))
+        yield NO_ROUTES.failed("no-peers", at / "nodeToNodeMeshEnabled", message, remedy, certainty(scope))
     if field := next(filter(spec.get, ADVERTISED), ""):
         message = f"it advertises Services, but {no_peer}, so no router outside the cluster learns a route to them"
         remedy = "add a BGPPeer for each router"
-        yield Mistake(NO_ROUTES, "advertised-without-peer", at / field, message, remedy, certainty(scope))
+        yield NO_ROUTES.failed("advertised-without-peer", at / field, message, remedy, certainty(scope))
 
 
-def peer_mistakes(peer: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = peer.get("spec") or {}, Location(peer, ("spec",))
+def peer_mistakes(peer: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = peer.get("spec") or {}, FieldPath(peer, ("spec",))
     yield from selector_mistakes(spec, at, REJECTED)
     for first, second in EXCLUSIVE:
         if spec.get(first) and spec.get(second):
             message = f"{first} and {second} exclude each other"
-            yield Mistake(REJECTED, f"exclusive:{first}", at / first, message, "remove one of them")
+            yield REJECTED.failed(f"exclusive:{first}", at / first, message, "remove one of them")
     if not any(map(spec.get, ("peerIP", "peerSelector", "localWorkloadSelector"))):
-        yield Mistake(NO_ROUTES, "no-peer", at, "it names no peer", "set peerIP and asNumber, or peerSelector")
+        yield NO_ROUTES.failed("no-peer", at, "it names no peer", "set peerIP and asNumber, or peerSelector")
     elif (address := str(spec.get("peerIP", ""))) and "$" not in address:
         with_port = re.fullmatch(r"(?:\[(.+)\]|([\d.]+)):\d+", address)
         try:
             ip_address((with_port[1] or with_port[2]) if with_port else address)
         except ValueError:
             message = f"peerIP cannot be {address}"
-            yield Mistake(REJECTED, "invalid-peer-ip", at / "peerIP", message, "write an IP address, or IP:PORT")
+            yield REJECTED.failed("invalid-peer-ip", at / "peerIP", message, "write an IP address, or IP:PORT")
     nodes = [_labels(node) for node in scope.objects("", "Node")] if is_cluster(scope) else []
     for field in ("nodeSelector", "peerSelector"):
         selector, remedy = spec.get(field), "select a label that the nodes have"
@@ -81,15 +82,13 @@ def peer_mistakes(peer: Object, scope: Scope) -> Iterator[Mistake]:
             continue
         if nodes and matches(selector, nodes) == 0:
             message = f"{field} {selector} selects no node, so there is no session"
-            yield Mistake(NO_ROUTES, f"selects-no-node:{field}", at / field, message, remedy)
+            yield NO_ROUTES.failed(f"selects-no-node:{field}", at / field, message, remedy)
         elif not is_cluster(scope) and OLD_ROLE in selector:
             message = f"kubeadm removes the label {OLD_ROLE} when it upgrades a cluster to 1.24"
-            yield Mistake(
-                NO_ROUTES, f"removed-label:{field}", at / field, message, "use a label of your own", "warning"
-            )
+            yield NO_ROUTES.failed(f"removed-label:{field}", at / field, message, "use a label of your own", "warning")
         elif field == "peerSelector" and nodes[1:] and matches(selector, nodes) == 1 and _is_only_source(scope):
             message = "all routes come from one route reflector"
-            yield Mistake(NO_ROUTES, "one-reflector", at / field, message, "make a second node a route reflector")
+            yield NO_ROUTES.failed("one-reflector", at / field, message, "make a second node a route reflector")
 
 
 def _labels(node: Object) -> dict[str, str]:

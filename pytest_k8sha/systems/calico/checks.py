@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, name_of, value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
@@ -54,37 +55,35 @@ def agent_status(pod: Object) -> Finding:
     name, ready = f"pod {pod['metadata']['namespace']}/{name_of(pod)}", is_ready(pod)
     observation = f"its agent, {name}, is {'ready' if ready else 'not ready'}"
     remedy = f"read the events of {name}: its readiness probe names the BGP peers that it does not reach"
-    return Finding.that(ready, f"Node {pod['spec']['nodeName']}", observation, remedy=remedy, code="agent-not-ready")
+    return Finding.that(
+        ready, ObjectRef("Node", pod["spec"]["nodeName"]), observation, remedy=remedy, code="agent-not-ready"
+    )
 
 
 def operator_status(status: Object) -> Finding:
-    name, degraded, available = (
-        f"TigeraStatus {name_of(status)}",
-        condition(status, "Degraded"),
-        condition(status, "Available"),
-    )
+    degraded, available = condition(status, "Degraded"), condition(status, "Available")
     if degraded.get("status") == "True":
-        return Finding.failed(name, f"it is degraded: {redact_text(degraded.get('message', ''))}", code="degraded")
+        return Finding.failed(status, f"it is degraded: {redact_text(degraded.get('message', ''))}", code="degraded")
     if not available:
-        return Finding.inconclusive(name, "the operator has not reported its status")
+        return Finding.inconclusive(status, "the operator has not reported its status")
     if available.get("status") != "True" and condition(status, "Progressing").get("status") == "True":
-        return Finding.skipped(name, "the operator is rolling it out")
+        return Finding.skipped(status, "the operator is rolling it out")
     is_available = available.get("status") == "True"
-    return Finding.that(is_available, name, f"it is {'' if is_available else 'not '}available", code="unavailable")
+    return Finding.that(is_available, status, f"it is {'' if is_available else 'not '}available", code="unavailable")
 
 
 def bgp_status(status: Object) -> Finding:
-    name, bgp = f"CalicoNodeStatus {name_of(status)}", value_at(status, "status.bgp")
+    bgp = value_at(status, "status.bgp")
     if "BGP" not in (value_at(status, "spec.classes") or ()):
-        return Finding.skipped(name, "it does not ask for the class BGP")
+        return Finding.skipped(status, "it does not ask for the class BGP")
     if not bgp:
-        return Finding.inconclusive(name, "the agent has not reported its sessions")
+        return Finding.inconclusive(status, "the agent has not reported its sessions")
     peers = [*(bgp.get("peersV4") or ()), *(bgp.get("peersV6") or ())]
     down = [f"{peer.get('peerIP')} ({peer.get('state')})" for peer in peers if peer.get("state") != "Established"]
     observation = f"{len(peers) - len(down)} of {len(peers)} BGP sessions are established"
     observation += f"; not with {', '.join(down[:3])}" if down else ""
     remedy = "check the AS numbers of both ends, and that port 179 is open between them"
-    return Finding.that(not down, name, observation, remedy=remedy, code="bgp-session-down")
+    return Finding.that(not down, status, observation, remedy=remedy, code="bgp-session-down")
 
 
 @check(

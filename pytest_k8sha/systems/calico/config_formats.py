@@ -11,11 +11,12 @@ from pytest_k8sha.rules.lint.network_addons import REJECTED
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 
-def _mistakes(at: Location, scope: Scope) -> Iterable[Mistake]:
+def _mistakes(at: FieldPath, scope: Scope) -> Iterable[Finding]:
     from pytest_k8sha.systems.calico.pool_rules import value_mistakes  # too slow to import for every ConfigMap
 
     return value_mistakes(at, scope)

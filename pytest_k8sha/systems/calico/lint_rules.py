@@ -13,11 +13,11 @@ from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Mistake
 
-SETTINGS: dict[str, Callable[[Object, Scope], Iterable[Mistake]]] = {
+SETTINGS: dict[str, Callable[[Object, Scope], Iterable[Finding]]] = {
     "IPPool": pool_rules.pool_mistakes,
     "FelixConfiguration": pool_rules.felix_mistakes,
     "BGPConfiguration": bgp_rules.configuration_mistakes,

@@ -8,34 +8,35 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.lint import network_addons
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 CONFIG_MAP, TYPHA, SERVICE_KEY = "calico-config", "calico-typha", "typha_service_name"
 
 
-def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Mistake]:
+def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if name_of(config_map) != CONFIG_MAP:
         return
-    data, at = config_map.get("data") or {}, Location(config_map, ("data",))
+    data, at = config_map.get("data") or {}, FieldPath(config_map, ("data",))
     text, plugin = data.get("cni_network_config", "{}"), at / "cni_network_config"
     try:
         json.loads(re.sub(r"__[A-Z0-9_]+__|\$\{\w+\}", "0", text))
     except json.JSONDecodeError as error:
         message = f"it is not valid JSON: {error.msg}"
-        yield Mistake(REJECTED, "invalid-json", plugin.at_line(error.lineno - 1), message, "correct the JSON")
+        yield REJECTED.failed("invalid-json", plugin.at_line(error.lineno - 1), message, "correct the JSON")
     if "__CNI_MTU__" in text and "veth_mtu" not in data:
         message = (
             "it uses __CNI_MTU__, which Calico's DaemonSet takes from the key veth_mtu; without that key, its pods "
         )
         message += "do not start"
-        yield Mistake(NEVER_READY, "no-mtu", plugin, message, 'add veth_mtu: "0", which detects the MTU', "warning")
+        yield NEVER_READY.failed("no-mtu", plugin, message, 'add veth_mtu: "0", which detects the MTU', "warning")
     has_api = any(
         name_of(obj).endswith(("v3.projectcalico.org", "ippools.projectcalico.org"))
         for group, kind in (
@@ -50,10 +51,10 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Mistake]:
                 "these manifests install Calico without an API for projectcalico.org/v3, so kubectl cannot apply it"
             )
             remedy = "apply it with calicoctl, or install Calico's API server first"
-            yield Mistake(NO_EFFECT, "no-api-server", Location(obj, ("apiVersion",)), message, remedy, "note")
+            yield NO_EFFECT.failed("no-api-server", FieldPath(obj, ("apiVersion",)), message, remedy, "note")
 
 
-def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Mistake]:
+def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if not (typha := container_of(deployment, scope, TYPHA)):
         return
     pod = typha.pod
@@ -63,15 +64,15 @@ def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Mistake]:
     has_probe = any(value_at(typha.spec, f"{role}.httpGet") for role in ("livenessProbe", "readinessProbe"))
     if has_probe and typha.value("TYPHA_HEALTHENABLED", "false") == "false":
         message, remedy = "it has probes, but no health endpoint", 'set the variable TYPHA_HEALTHENABLED to "true"'
-        yield Mistake(NEVER_READY, "health-disabled", typha.location / "env", message, remedy)
+        yield NEVER_READY.failed("health-disabled", typha.location / "env", message, remedy)
     config_map = scope.by_name("", "ConfigMap", pod.namespace).get(CONFIG_MAP)
     if not (name := value_at(config_map, f"data.{SERVICE_KEY}")) or not pod.replicas or config_map is None:
         return
-    at, services = Location(config_map, ("data", SERVICE_KEY)), scope.by_name("", "Service", pod.namespace)
+    at, services = FieldPath(config_map, ("data", SERVICE_KEY)), scope.by_name("", "Service", pod.namespace)
     typha_services = [name_of(service) for service in services.values() if pod.is_selected_by(service)]
     if name == "none":
         message = f"the agents do not use Typha, because {SERVICE_KEY} is none"
-        yield Mistake(NO_EFFECT, "typha-unused", at, message, "set it to the name of Typha's Service")
+        yield NO_EFFECT.failed("typha-unused", at, message, "set it to the name of Typha's Service")
     elif name not in typha_services and (typha_services or name in services):
         message = f"the agents look for Typha behind the Service {name}, which does not lead to its pods"
         remedy = (
@@ -79,18 +80,13 @@ def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Mistake]:
             if name not in services
             else "correct the selector of the Service"
         )
-        yield Mistake(
-            NEVER_READY,
-            "typha-not-found",
-            at,
-            message,
-            remedy,
-            None if name in services else network_addons.certainty(scope),
+        yield NEVER_READY.failed(
+            "typha-not-found", at, message, remedy, None if name in services else network_addons.certainty(scope)
         )
     elif name in typha_services and all(
         entry.get("name") != TYPHA for entry in services[name]["spec"].get("ports") or ()
     ):
         message = f"the agents find Typha only through a port named {TYPHA}"
-        yield Mistake(
-            NEVER_READY, "typha-port-name", Location(services[name], ("spec", "ports")), message, "rename the port"
+        yield NEVER_READY.failed(
+            "typha-port-name", FieldPath(services[name], ("spec", "ports")), message, "rename the port"
         )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.tenancy.network.conditions import Comparison, assign
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.selector_language import parse
@@ -12,9 +11,9 @@ from pytest_k8sha.systems.calico.selector_language import parse
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import Rule
-    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
     from pytest_k8sha.rules.tenancy.network.conditions import Atom
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -45,7 +44,7 @@ def matches(selector: str, candidates: Iterable[Mapping[str, str]]) -> int | Non
     return sum(map(may_match, candidates))
 
 
-def selector_mistakes(fields: Object, at: Location, rule: Rule) -> Iterator[Mistake]:
+def selector_mistakes(fields: Object, at: FieldPath, rule: Rule) -> Iterator[Finding]:
     """Checks the syntax of each field whose name ends with ``selector``."""
     for name, selector in fields.items():
         if name.lower().endswith("selector"):
@@ -55,4 +54,4 @@ def selector_mistakes(fields: Object, at: Location, rule: Rule) -> Iterator[Mist
                 parse(selector)
             except ValueError as error:
                 remedy = "write an expression such as app == 'web' && has(tier)"
-                yield Mistake(rule, "invalid-selector", at / name, f"{name} is invalid: {error}", remedy)
+                yield rule.failed("invalid-selector", at / name, f"{name} is invalid: {error}", remedy)

@@ -5,13 +5,14 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -45,20 +46,20 @@ END_FIELDS = {
 }
 
 
-def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at, is_global = policy.get("spec") or {}, Location(policy, ("spec",)), policy["kind"] == KINDS[1]
+def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at, is_global = policy.get("spec") or {}, FieldPath(policy, ("spec",)), policy["kind"] == KINDS[1]
     yield from unknown_fields(spec, GLOBAL_FIELDS if is_global else SPEC_FIELDS, at, INVALID_POLICY)
     yield from selector_mistakes(spec, at, INVALID_POLICY)
     for field in ("preDNAT", "doNotTrack"):
         if spec.get(field) and not spec.get("applyOnForward"):
             message = f"{field} needs applyOnForward"
-            yield Mistake(INVALID_POLICY, "not-on-forward", at / field, message, "set applyOnForward: true")
+            yield INVALID_POLICY.failed("not-on-forward", at / field, message, "set applyOnForward: true")
     for direction in ("Ingress", "Egress"):
         field = direction.lower()
         if spec.get(field) and spec.get("types") and direction not in spec["types"]:
             message = f"its {field} rules are ignored, because types does not have {direction}"
             remedy = f"remove the rules, or add {direction} to types, which denies what they do not allow"
-            yield Mistake(UNUSED_POLICY, f"rules-ignored:{field}", at / field, message, remedy)
+            yield UNUSED_POLICY.failed(f"rules-ignored:{field}", at / field, message, remedy)
         for index, rule in enumerate(spec.get(field) or ()):
             yield from _rule_mistakes(rule, at / field / index)
     selector, namespace = spec.get("selector"), policy["metadata"].get("namespace", "")
@@ -67,12 +68,12 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Mistake]:
         if labels and matches(selector, labels) == 0:
             message = f"{selector} selects no pod in {namespace}{'' if is_cluster(scope) else ' of these manifests'}"
             remedy = "use the labels of the pods that it is meant for"
-            yield Mistake(UNUSED_POLICY, "selects-no-pod", at / "selector", message, remedy)
+            yield UNUSED_POLICY.failed("selects-no-pod", at / "selector", message, remedy)
 
 
-def _rule_mistakes(rule: Object, at: Location) -> Iterator[Mistake]:
-    def invalid(code: str, location: Location, message: str, remedy: str) -> Mistake:
-        return Mistake(INVALID_POLICY, code, location, message, remedy)
+def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
+    def invalid(code: str, location: FieldPath, message: str, remedy: str) -> Finding:
+        return INVALID_POLICY.failed(code, location, message, remedy)
 
     yield from unknown_fields(rule, RULE_FIELDS, at, INVALID_POLICY)
     protocol = str(rule.get("protocol", "")).upper()

@@ -6,7 +6,7 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import (
     BAD_POOL,
     NO_EFFECT,
@@ -21,6 +21,7 @@ from pytest_k8sha.systems.calico.objects import of_kind, selector_mistakes
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -50,37 +51,37 @@ def overlap(first: object, second: object) -> bool:
 
 
 def _common(
-    spec: Object, at: Location, choices: Mapping[str, Sequence[object]], occupied: Mapping[str, object]
-) -> Iterator[Mistake]:
+    spec: Object, at: FieldPath, choices: Mapping[str, Sequence[object]], occupied: Mapping[str, object]
+) -> Iterator[Finding]:
     """``occupied`` has the ranges that the pool must not overlap, by their description."""
     yield from selector_mistakes(spec, at, BAD_POOL)
     for name, allowed in choices.items():
         if spec.get(name, "") not in (*allowed, "") and "$" not in str(spec[name]):
             remedy = f"use one of {', '.join(str(v).lower() if isinstance(v, bool) else str(v) for v in allowed)}"
-            yield Mistake(BAD_POOL, f"invalid-value:{name}", at / name, f"{name} cannot be {spec[name]}", remedy)
+            yield BAD_POOL.failed(f"invalid-value:{name}", at / name, f"{name} cannot be {spec[name]}", remedy)
     if "$" in (cidr := str(spec.get("cidr", ""))):
         return
     try:
         network = ip_network(cidr)
     except ValueError as error:
-        yield Mistake(BAD_POOL, "invalid-cidr", at / "cidr", str(error), "write a network such as 10.244.0.0/16")
+        yield BAD_POOL.failed("invalid-cidr", at / "cidr", str(error), "write a network such as 10.244.0.0/16")
         return
     smallest, default, largest = BLOCK_SIZES[network.version]
     size = spec.get("blockSize") or default
     if not smallest <= size <= largest:
         message, remedy = f"blockSize cannot be {size}", f"use {smallest} to {largest}"
-        yield Mistake(BAD_POOL, "invalid-block-size", at / "blockSize", message, remedy)
+        yield BAD_POOL.failed("invalid-block-size", at / "blockSize", message, remedy)
     elif network.prefixlen > size and not spec.get("disabled"):
         message = f"the pool {cidr} is smaller than one block of /{size}"
-        yield Mistake(BAD_POOL, "smaller-than-block", at / "cidr", message, "use a larger pool, or smaller blocks")
+        yield BAD_POOL.failed("smaller-than-block", at / "cidr", message, "use a larger pool, or smaller blocks")
     for description, other in occupied.items():
         if overlap(cidr, other):
             remedy = "create a pool with an unused range, disable this one, and move its pods before you delete it"
-            yield Mistake(BAD_POOL, "overlap", at / "cidr", f"{cidr} overlaps {other}, {description}", remedy)
+            yield BAD_POOL.failed("overlap", at / "cidr", f"{cidr} overlaps {other}, {description}", remedy)
 
 
-def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = pool.get("spec") or {}, Location(pool, ("spec",))
+def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = pool.get("spec") or {}, FieldPath(pool, ("spec",))
     earlier = (other for other in of_kind(scope, "IPPool") if name_of(other) < name_of(pool))
     occupied = {f"the range of IPPool {name_of(other)}": value_at(other, "spec.cidr") for other in earlier}
     for configuration in of_kind(scope, "BGPConfiguration"):
@@ -90,22 +91,25 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Mistake]:
     yield from unknown_fields(spec, POOL_FIELDS, at, BAD_POOL)
     if uses(pool, "ipipMode") and (uses(pool, "vxlanMode") or ":" in str(spec.get("cidr"))):
         message = f"IP in IP cannot be used with {'VXLAN' if uses(pool, 'vxlanMode') else 'IPv6'}"
-        yield Mistake(BAD_POOL, "ipip-not-possible", at / "ipipMode", message, "set ipipMode to Never")
+        yield BAD_POOL.failed("ipip-not-possible", at / "ipipMode", message, "set ipipMode to Never")
 
 
-def installation_mistakes(installation: Object, _: Scope) -> Iterator[Mistake]:
+def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
     if name_of(installation) not in {"default", "overlay", "tigera-secure"}:
-        name, message = Location(installation, ("metadata", "name")), "the operator reads only the Installation default"
-        yield Mistake(NO_EFFECT, "ignored-name", name, message, "name it default", "error")
-    yield from _installation_spec(Location(installation, ("spec",)))
+        name, message = (
+            FieldPath(installation, ("metadata", "name")),
+            "the operator reads only the Installation default",
+        )
+        yield NO_EFFECT.failed("ignored-name", name, message, "name it default", "error")
+    yield from _installation_spec(FieldPath(installation, ("spec",)))
 
 
-def value_mistakes(at: Location, _: Scope) -> Iterator[Mistake]:
+def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     """``at`` is the location of the values of the operator's chart."""
     return _installation_spec(at / "installation")
 
 
-def _installation_spec(at: Location) -> Iterator[Mistake]:
+def _installation_spec(at: FieldPath) -> Iterator[Finding]:
     spec = value_of(at) or {}
     network = spec.get("calicoNetwork") or {}
     pools, routes_by_felix = network.get("ipPools") or (), network.get("clusterRoutingMode") == "Felix"
@@ -124,38 +128,38 @@ def _installation_spec(at: Location) -> Iterator[Mistake]:
             and "VXLAN" not in pool.get("encapsulation", "")
         ):
             message, remedy = "bgp is Disabled, and only a pool with VXLAN works without it", "use VXLAN, or enable bgp"
-            yield Mistake(NO_ROUTES, "pool-needs-bgp", location / "encapsulation", message, remedy)
+            yield NO_ROUTES.failed("pool-needs-bgp", location / "encapsulation", message, remedy)
     if value_at(spec, "typhaDeployment.spec.replicas") is not None:
         message, remedy = "there is no such field: the operator scales Typha with the number of nodes", "remove it"
-        yield Mistake(REJECTED, "typha-replicas", at / "typhaDeployment" / "spec" / "replicas", message, remedy)
+        yield REJECTED.failed("typha-replicas", at / "typhaDeployment" / "spec" / "replicas", message, remedy)
     if spec.get("controlPlaneReplicas") == 1:
         message, remedy = "Calico's API server has one replica", "run two, if the cluster has more than one node"
-        yield Mistake(NOT_REDUNDANT, "one-replica", at / "controlPlaneReplicas", message, remedy)
+        yield NOT_REDUNDANT.failed("one-replica", at / "controlPlaneReplicas", message, remedy)
 
 
-def ignored_name(obj: Object) -> Iterator[Mistake]:
+def ignored_name(obj: Object) -> Iterator[Finding]:
     if name_of(obj) != "default" and not name_of(obj).startswith("node.") and not value_at(obj, "spec.nodeSelector"):
         message = f"Calico reads only the {obj['kind']} default, and those named node.NODE"
-        yield Mistake(NO_EFFECT, "ignored-name", Location(obj, ("metadata", "name")), message, "rename it", "error")
+        yield NO_EFFECT.failed("ignored-name", FieldPath(obj, ("metadata", "name")), message, "rename it", "error")
 
 
-def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = felix.get("spec") or {}, Location(felix, ("spec",))
+def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = felix.get("spec") or {}, FieldPath(felix, ("spec",))
     yield from ignored_name(felix)
     for field, mode in (("ipipEnabled", "ipipMode"), ("vxlanEnabled", "vxlanMode")):
         pools = (pool for pool in of_kind(scope, "IPPool") if uses(pool, mode) and not pool["spec"].get("disabled"))
         pool = next((pool for pool in pools if ":" not in pool["spec"].get("cidr", "")), None)
         if pool and spec.get(field) is False and name_of(felix) == "default":
             message = f"{field} is false, but IPPool {name_of(pool)} has {mode}: {pool['spec'][mode]}"
-            yield Mistake(NO_ROUTES, f"tunnel-disabled:{field}", at / field, message, f"remove {field}")
+            yield NO_ROUTES.failed(f"tunnel-disabled:{field}", at / field, message, f"remove {field}")
     for field in spec:
         if field.startswith("typha"):
             message, remedy = f"there is no field {field}", f"set the variable FELIX_{field.upper()} of calico-node"
-            yield Mistake(REJECTED, f"unknown-field:{field}", at / field, message, remedy)
+            yield REJECTED.failed(f"unknown-field:{field}", at / field, message, remedy)
         elif field in {"failsafeInboundHostPorts", "failsafeOutboundHostPorts"} and spec[field]:
             ports = {entry.get("port") for entry in spec[field]}
             if missing := [f"{port} ({name})" for port, name in FAILSAFE_PORTS.items() if port not in ports]:
                 message = f"it omits {' and '.join(missing)}, which a host policy can then block"
-                yield Mistake(
-                    NO_ROUTES, f"failsafe-missing:{field}", at / field, message, "add the ports in use", "warning"
+                yield NO_ROUTES.failed(
+                    f"failsafe-missing:{field}", at / field, message, "add the ports in use", "warning"
                 )

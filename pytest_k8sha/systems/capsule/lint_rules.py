@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants import limits, peers
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY, WIDE_ROLE
@@ -14,20 +14,21 @@ from pytest_k8sha.systems.capsule import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 
-def _tenant(tenant: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = tenant.get("spec") or {}, Location(tenant, ("spec",))
+def _tenant(tenant: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = tenant.get("spec") or {}, FieldPath(tenant, ("spec",))
     for index, owner in enumerate(spec.get("owners") or []):
         location, name = at / "owners" / index / "name", owner["name"]
         if owner["kind"] == "ServiceAccount" and not name.startswith("system:serviceaccount:") and "$" not in name:
             message = "Capsule rejects a service account without its full user name"
-            yield Mistake(HIERARCHY, "invalid-owner", location, message, "write system:serviceaccount:NAMESPACE:NAME")
+            yield HIERARCHY.failed("invalid-owner", location, message, "write system:serviceaccount:NAMESPACE:NAME")
         elif owner["kind"] == "Group" and name in {"system:authenticated", "system:serviceaccounts"}:
             message = f"the group {name} includes the service accounts of all other tenants"
-            yield Mistake(WIDE_ROLE, "all-users-own", location, message, "name the tenant's own group", "error")
+            yield WIDE_ROLE.failed("all-users-own", location, message, "name the tenant's own group", "error")
     for index, item in enumerate(value_at(spec, "resourceQuotas.items") or []):
         yield from limits.quota_mistakes(item, at / "resourceQuotas" / "items" / index)
     for number, rule in enumerate(spec.get("rules") or []):

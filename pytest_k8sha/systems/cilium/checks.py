@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.address_ranges import cluster_reader
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
@@ -65,17 +66,18 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
     with_pods = {pod["spec"].get("nodeName") for pod in pods}
     with_agent = {pod["spec"].get("nodeName") for pod in pods if node_status.is_agent(pod)}
     for node, problems in nodes.items():
+        ref = ObjectRef("Node", node)
         for problem in problems:
-            judge.bad(f"Node {node}", seen=str(problem), remedy=problem.remedy, code=problem.code)
+            judge.bad(ref, seen=str(problem), remedy=problem.remedy, code=problem.code)
         if node not in with_pods:
-            judge.skip(f"Node {node}", "it has no pods; its CiliumNode may be left from a removed node")
+            judge.skip(ref, "it has no pods; its CiliumNode may be left from a removed node")
         elif not with_agent:
-            judge.unsure(f"Node {node}", "no agent was found: no pod of the cluster has the label k8s-app=cilium")
+            judge.unsure(ref, "no agent was found: no pod of the cluster has the label k8s-app=cilium")
         elif node not in with_agent:
             remedy = "check the events, the node selector and the tolerations of Cilium's DaemonSet"
-            judge.bad(f"Node {node}", seen="it has no agent pod", remedy=remedy, code="no-agent")
+            judge.bad(ref, seen="it has no agent pod", remedy=remedy, code="no-agent")
         elif not problems:
-            judge.ok(f"Node {node}", "its agent, addresses and endpoints show no problem")
+            judge.ok(ref, "its agent, addresses and endpoints show no problem")
 
 
 @check(
@@ -139,9 +141,9 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
                 services[name], unseen = read("", "Service"), unseen - {other.name}
             else:
                 reason = "not known to be connected; if it is, list both under `networks` in the federation plan"
-                judge.skip(f"cluster {name}", reason)
+                judge.skip(f"cluster {name}", reason, about=ObjectRef.for_name(name, "Cluster"))
         except K8shaError as error:
-            judge.unsure(f"cluster {name}", f"could not be read: {error}")
+            judge.unsure(f"cluster {name}", f"could not be read: {error}", about=ObjectRef.for_name(name, "Cluster"))
             is_complete = False
     if not (services or judge.findings):
         raise NotEvaluated("no other cluster of the run has a cluster-id")

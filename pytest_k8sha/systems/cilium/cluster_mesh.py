@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
@@ -44,33 +45,33 @@ def is_global(service: Object) -> bool:
     return annotation(service, GLOBAL) == "true"
 
 
-def service_mistakes(service: Object, scope: Scope) -> Iterator[Mistake]:
+def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     if not is_annotated(service):
         return
 
-    def at(key: str) -> Location:
-        return Location(service, ("metadata", "annotations", key if key in annotations_of(service) else ALIASES[key]))
+    def at(key: str) -> FieldPath:
+        return FieldPath(service, ("metadata", "annotations", key if key in annotations_of(service) else ALIASES[key]))
 
     for key, allowed in ALLOWED.items():
         if (value := annotation(service, key)) and value not in allowed and "$" not in value:
             remedy = f"use one of {', '.join(allowed)}"
-            yield Mistake(
-                NOT_SHARED, "invalid-annotation", at(key), f"{key} cannot be {redact_text(value, 'value')}", remedy
+            yield NOT_SHARED.failed(
+                "invalid-annotation", at(key), f"{key} cannot be {redact_text(value, 'value')}", remedy
             )
         elif key != GLOBAL and value in {"true", "local", "remote"} and not annotation(service, GLOBAL):
             message, remedy = f"{key} is ignored, because the Service is not global", f'add {GLOBAL}: "true"'
-            yield Mistake(NOT_SHARED, "not-global", at(key), message, remedy)
+            yield NOT_SHARED.failed("not-global", at(key), message, remedy)
     if not is_global(service):
         return
     if value_at(service, "spec.clusterIP") == "None" and SYNC_SLICES not in annotations_of(service):
         message = "it is headless, so its DNS name resolves only to the pods of this cluster"
         remedy = f'enable clustermesh.enableEndpointSliceSynchronization, and add {SYNC_SLICES}: "true"'
-        yield Mistake(NOT_SHARED, "headless", at(GLOBAL), message, remedy, "warning")
+        yield NOT_SHARED.failed("headless", at(GLOBAL), message, remedy, "warning")
     identities = [(obj.get("data") or {}).get("cluster-id", "0") for obj in config_maps(scope)]
     if identities and set(identities) <= {"", "0"}:
         message = f"it is global, but the cluster is in no mesh: {CONFIG_MAP} has no cluster-id"
         remedy = "give each cluster a unique cluster.id and cluster.name, and connect them; or remove the annotation"
-        yield Mistake(NOT_SHARED, "no-cluster-id", at(GLOBAL), message, remedy, certainty(scope))
+        yield NOT_SHARED.failed("no-cluster-id", at(GLOBAL), message, remedy, certainty(scope))
 
 
 @dataclass(frozen=True)
@@ -98,10 +99,8 @@ def member_of(read: Reader) -> Member | None:
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     """``cluster`` is the name of ``other`` in the run."""
-    name, remedy = (
-        f"identity, compared with cluster {cluster}",
-        "rebuild one cluster, or change it and restart all its pods",
-    )
+    name = ObjectRef.for_name(f"identity, compared with cluster {cluster}")
+    remedy = "rebuild one cluster, or change it and restart all its pods"
     for attribute, code, is_equal in (
         ("ID", "same-id", local.id == other.id),
         ("name", "same-name", local.name == other.name),
@@ -127,15 +126,15 @@ def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, 
             observation = (
                 f"cluster {cluster} has no port named {', '.join(missing)}, so its pods get no requests for it"
             )
-            return Finding.failed(name, observation, remedy="give the ports the same names", code="ports-differ")
+            return Finding.failed(service, observation, remedy="give the ports the same names", code="ports-differ")
     needs_remote = annotation(service, AFFINITY) in {"local", "remote"} or annotation(service, SHARED) == "false"
     if sharing or (twins and not needs_remote):
-        return Finding.passed(name, f"it is global in {', '.join(twins)} too")
+        return Finding.passed(service, f"it is global in {', '.join(twins)} too")
     if not complete:
-        return Finding.skipped(name, "no cluster of this run shares it, but the mesh has others")
+        return Finding.skipped(service, "no cluster of this run shares it, but the mesh has others")
     observation = "no connected cluster shares a global Service of this name, so requests cannot move there"
     remedy = f'create the Service in the same namespace there, with {GLOBAL}: "true" and without {SHARED}: "false"'
-    return Finding.failed(name, observation, remedy=remedy, code="not-shared")
+    return Finding.failed(service, observation, remedy=remedy, code="not-shared")
 
 
 def _port_names(service: Object) -> set[str]:

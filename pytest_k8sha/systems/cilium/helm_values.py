@@ -6,14 +6,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_REDUNDANT, value_of
 from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, identity_mistakes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 NAMES = {
     "auto-direct-node-routes": "autoDirectNodeRoutes",
@@ -44,11 +45,11 @@ PRESETS = ("eni.enabled", "gke.enabled", "azure.enabled", "alibabacloud.enabled"
 """Values that change the defaults of others."""
 
 
-def value_mistakes(at: Location, _: Scope) -> Iterator[Mistake]:
+def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     """``at`` is the location of the values."""
     values = value_of(at)
 
-    def location(name: str) -> Location:
+    def location(name: str) -> FieldPath:
         return replace(at, path=(*at.path, *name.split(".")))
 
     explicit = {key: value for key, name in NAMES.items() if (value := value_at(values, name)) not in (None, "")}
@@ -59,7 +60,7 @@ def value_mistakes(at: Location, _: Scope) -> Iterator[Mistake]:
         yield from agent_mistakes(settings)
     if "tunnel" in explicit:
         message, remedy = "Cilium 1.15 and later have no value tunnel", "use routingMode and tunnelProtocol"
-        yield Mistake(NO_EFFECT, "replaced-setting:tunnel", location("tunnel"), message, remedy)
+        yield NO_EFFECT.failed("replaced-setting:tunnel", location("tunnel"), message, remedy)
     if value_at(values, "operator.replicas") in (1, "1"):
         message, remedy = "the operator has one replica", "run two, if the cluster has more than one node"
-        yield Mistake(NOT_REDUNDANT, "one-replica", location("operator.replicas"), message, remedy)
+        yield NOT_REDUNDANT.failed("one-replica", location("operator.replicas"), message, remedy)

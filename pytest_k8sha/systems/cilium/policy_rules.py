@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -29,24 +30,24 @@ DERIVED_LABELS = ("io.cilium.", "io.kubernetes.")
 """The prefixes of labels that an identity has and its pod does not."""
 
 
-def _specs(policy: Object) -> Iterator[tuple[Object, Location]]:
+def _specs(policy: Object) -> Iterator[tuple[Object, FieldPath]]:
     if policy.get("spec") is not None:
-        yield policy["spec"], Location(policy, ("spec",))
+        yield policy["spec"], FieldPath(policy, ("spec",))
     for index, spec in enumerate(policy.get("specs") or ()):
-        yield spec, Location(policy, ("specs", index))
+        yield spec, FieldPath(policy, ("specs", index))
 
 
-def _rules(policy: Object) -> Iterator[tuple[str, Object, Location]]:
+def _rules(policy: Object) -> Iterator[tuple[str, Object, FieldPath]]:
     for spec, at in _specs(policy):
         for field in RULE_LISTS:
             yield from ((field, rule, at / field / index) for index, rule in enumerate(spec.get(field) or ()))
 
 
-def _invalid(code: str, at: Location, message: str, remedy: str) -> Mistake:
-    return Mistake(INVALID_POLICY, code, at, message, remedy)
+def _invalid(code: str, at: FieldPath, message: str, remedy: str) -> Finding:
+    return INVALID_POLICY.failed(code, at, message, remedy)
 
 
-def rejections(policy: Object) -> Iterator[Mistake]:
+def rejections(policy: Object) -> Iterator[Any]:
     """Yields what the API server or the agents reject, whatever their settings."""
     for spec, at in _specs(policy):
         yield from unknown_fields(spec, SPEC_FIELDS, at, INVALID_POLICY)
@@ -63,7 +64,7 @@ def rejections(policy: Object) -> Iterator[Mistake]:
         yield from _rule_rejections(field, rule, at)
 
 
-def _rule_rejections(field: str, rule: Object, at: Location) -> Iterator[Mistake]:
+def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Finding]:
     peers, prefix = (SOURCES, "from") if field.startswith("ingress") else (TARGETS, "to")
     yield from unknown_fields(
         rule, {*peers, f"{prefix}Requires", "toPorts", "icmps", "authentication"}, at, INVALID_POLICY
@@ -98,12 +99,12 @@ def _rule_rejections(field: str, rule: Object, at: Location) -> Iterator[Mistake
             )
 
 
-def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Mistake]:
+def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     mistakes = [*rejections(policy), *_proxy_mistakes(policy, scope)]
     valid = condition(policy, "Valid")
     if valid.get("status") == "False" and not any(m.rule is INVALID_POLICY and not m.severity for m in mistakes):
         message = f"the operator reports that it is invalid: {redact_text(valid.get('message', 'see its status'))}"
-        mistakes.append(_invalid("reported-invalid", Location(policy), message, "correct what the message names"))
+        mistakes.append(_invalid("reported-invalid", FieldPath(policy), message, "correct what the message names"))
     yield from mistakes
     namespace = policy["metadata"].get("namespace", "") if policy["kind"] == KINDS[0] else None
     if namespace is None and not is_cluster(scope):
@@ -116,7 +117,7 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Mistake]:
             where = f" in {namespace}" if namespace else ""
             message = f"its endpointSelector selects no pod{where}{'' if is_cluster(scope) else ' of these manifests'}"
             remedy = "use the labels of the pods that it is meant for"
-            yield Mistake(UNUSED_POLICY, "selects-no-pod", at / "endpointSelector", message, remedy)
+            yield UNUSED_POLICY.failed("selects-no-pod", at / "endpointSelector", message, remedy)
 
 
 def _on_pod_labels(selector: Object) -> Object | None:
@@ -134,7 +135,7 @@ def _on_pod_labels(selector: Object) -> Object | None:
     return {"matchLabels": labels, "matchExpressions": expressions} if labels or expressions else None
 
 
-def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Mistake]:
+def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     for _, rule, at in _rules(policy):
         if any(entry.get("rules") for entry in rule.get("toPorts") or ()) and _is_proxy_off(scope):
             message = "it has layer 7 rules, but enable-l7-proxy is false in cilium-config"
@@ -145,7 +146,7 @@ def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Mistake]:
                 f"toFQDNs matches only names that Cilium's DNS proxy has seen, and no policy{where} has a DNS rule"
             )
             remedy = 'allow egress to the DNS server on port 53 with rules: {dns: [{matchPattern: "*"}]}'
-            yield Mistake(UNUSED_POLICY, "no-dns-rule", at / "toFQDNs", message, remedy)
+            yield UNUSED_POLICY.failed("no-dns-rule", at / "toFQDNs", message, remedy)
 
 
 def _is_proxy_off(scope: Scope) -> bool:

@@ -8,12 +8,13 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.workloads.objects import Object
@@ -42,7 +43,7 @@ class Settings:
     ``partial`` settings may be merged with others, so a missing one need not have its default."""
 
     values: dict[str, str]
-    locations: dict[str, Location]
+    locations: dict[str, FieldPath]
     version: tuple[int, ...] = ()
     names: dict[str, str] = field(default_factory=dict)
     partial: bool = False
@@ -63,10 +64,10 @@ class Settings:
     def tunnels(self) -> bool:
         return self.get("routing-mode") != "native" and self.get("tunnel") != "disabled"
 
-    def mistake(self, rule: Rule, code: str, key: str, message: str, remedy: str, *related: str) -> Mistake:
+    def mistake(self, rule: Rule, code: str, key: str, message: str, remedy: str, *related: str) -> Finding:
         """Reports the setting ``key``, which is wrong together with the ``related`` ones."""
         is_certain = not self.partial or all(other in self.values for other in related)
-        return Mistake(rule, code, self.locations[key], message, remedy, None if is_certain else "warning")
+        return rule.failed(code, self.locations[key], message, remedy, None if is_certain else "warning")
 
 
 def settings_for(container: Container) -> Settings | None:
@@ -88,7 +89,7 @@ def config_maps(scope: Scope) -> list[Object]:
 
 def _read(config_map: Object, container: Container | None) -> Settings:
     values = dict(config_map.get("data") or {})
-    settings = Settings(values, {key: Location(config_map, ("data", key)) for key in values})
+    settings = Settings(values, {key: FieldPath(config_map, ("data", key)) for key in values})
     if container:
         settings.version = container.version
         for argument, following in pairwise([*container.argv, "--"]):
@@ -98,7 +99,7 @@ def _read(config_map: Object, container: Container | None) -> Settings:
     return settings
 
 
-def agent_mistakes(settings: Settings) -> Iterator[Mistake]:
+def agent_mistakes(settings: Settings) -> Iterator[Finding]:
     for key, allowed in CHOICES.items():
         if (value := settings.get(key)) and value.lower() not in allowed and "$" not in value:
             message, remedy = (
@@ -130,7 +131,7 @@ def agent_mistakes(settings: Settings) -> Iterator[Mistake]:
         )
 
 
-def _routing(settings: Settings) -> Iterator[Mistake]:
+def _routing(settings: Settings) -> Iterator[Finding]:
     mode, direct = "tunnel" if "tunnel" in settings.values else "routing-mode", "auto-direct-node-routes"
     if settings.tunnels and settings.is_on(direct):
         message = f"the agent does not start: {settings.name(direct)} cannot be used with a tunnel"
@@ -151,7 +152,7 @@ def _routing(settings: Settings) -> Iterator[Mistake]:
         yield settings.mistake(REJECTED, "no-native-routing-cidr", key, message, remedy, cidr)
 
 
-def _load_balancing(settings: Settings) -> Iterator[Mistake]:
+def _load_balancing(settings: Settings) -> Iterator[Finding]:
     key = "bpf-lb-mode" if "bpf-lb-mode" in settings.values else "node-port-mode"
     balances = settings.is_on("enable-node-port") or settings.get("kube-proxy-replacement") in {"true", "strict"}
     protocol, dispatch = (
@@ -170,7 +171,7 @@ def _load_balancing(settings: Settings) -> Iterator[Mistake]:
         yield settings.mistake(rule, "dsr-with-tunnel", key, message, remedy, "routing-mode")
 
 
-def identity_mistakes(settings: Settings) -> Iterator[Mistake]:
+def identity_mistakes(settings: Settings) -> Iterator[Finding]:
     """Checks the name and the ID that the cluster has in a mesh."""
     name, number = settings.get("cluster-name", "default"), settings.get("cluster-id", "0")
     most = 511 if settings.get("max-connected-clusters") == "511" else 255
@@ -193,7 +194,7 @@ def identity_mistakes(settings: Settings) -> Iterator[Mistake]:
         yield settings.mistake(NOT_SHARED, "invalid-cluster-name", "cluster-name", message, remedy)
 
 
-def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Mistake]:
+def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if config_map["metadata"]["name"] != CONFIG_MAP:
         return
     settings = settings_in(config_map, scope)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.lint.network_addons import (
     LOOPBACK,
     NEVER_READY,
@@ -18,6 +17,7 @@ from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -25,7 +25,7 @@ OPERATOR = "cilium-operator"
 HEALTH_PORT, OPERATOR_ADDRESS = "9879", "localhost:9234"
 
 
-def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Mistake]:
+def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Finding]:
     if not (agent := container_of(daemon_set, scope, AGENT)):
         return
     settings, port = settings_for(agent), ""
@@ -36,16 +36,16 @@ def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Mistake]:
     if not (security.get("privileged") or value_at(security, "capabilities.add")):
         message = "the agent can neither load BPF programs nor configure the network without privileges"
         remedy = "add the capabilities that Cilium's chart gives it, or set securityContext.privileged: true"
-        yield Mistake(NEVER_READY, "no-privileges", agent.location / "name", message, remedy)
+        yield NEVER_READY.failed("no-privileges", agent.location / "name", message, remedy)
     installs = len(agent.pod.containers) > 1 or value_at(agent.spec, "lifecycle.postStart")
     for mount in agent.mounts:
         if mount.path.endswith("/cni/bin") and not installs:
             message = "nothing copies the plugin cilium-cni into this folder, so pods get no network"
             remedy = "add the init container install-cni-binaries of Cilium's chart, or before 1.13 its postStart hook"
-            yield Mistake(NEVER_READY, "plugin-not-installed", mount.location, message, remedy, "warning")
+            yield NEVER_READY.failed("plugin-not-installed", mount.location, message, remedy, "warning")
 
 
-def operator_mistakes(deployment: Object, scope: Scope) -> Iterator[Mistake]:
+def operator_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if not (operator := container_of(deployment, scope, OPERATOR)):
         return
     yield from deployment_mistakes(operator.pod, "wait for its CRDs")

@@ -8,7 +8,6 @@ from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.cluster_api import GROUP
@@ -26,41 +25,42 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
 
 
-def _available(cluster: Object, _: Scope) -> Iterator[Mistake]:
+def _available(cluster: Object, _: Scope) -> Iterator[Finding]:
     summary = condition(cluster, "Available") or condition(cluster, "Ready")  # v1beta1 has the latter
     if summary.get("status") != "True":
         message = f"it is not available: {summary.get('reason') or 'the condition is missing'}"
-        yield Mistake(UNUSABLE, "not-ready", at(cluster, "status"), message, "run clusterctl describe cluster")
+        yield UNUSABLE.failed("not-ready", at(cluster, "status"), message, "run clusterctl describe cluster")
 
 
-def _machines_ready(obj: Object, _: Scope) -> Iterator[Mistake]:
+def _machines_ready(obj: Object, _: Scope) -> Iterator[Finding]:
     ready, replicas = value_at(obj, "status.readyReplicas") or 0, obj["spec"].get("replicas", 1)
     if ready < replicas:
         message = f"{ready} of {replicas} machines are ready"
-        yield Mistake(UNUSABLE, "not-ready", at(obj, "status"), message, "read the conditions of its Machines")
+        yield UNUSABLE.failed("not-ready", at(obj, "status"), message, "read the conditions of its Machines")
 
 
-def _watched(workers: Object, scope: Scope) -> Iterator[Mistake]:
+def _watched(workers: Object, scope: Scope) -> Iterator[Finding]:
     health_checks = scope.by_name(*HEALTH_CHECK, workers["metadata"]["namespace"]).values()
     if workers["spec"].get("replicas") != 0 and not any(covers(entry, workers) for entry in health_checks):
         message = "no MachineHealthCheck selects its machines, so a failed one is not replaced"
-        yield Mistake(FRAGILE, "no-health-check", at(workers, "spec"), message, "add a MachineHealthCheck for them")
+        yield FRAGILE.failed("no-health-check", at(workers, "spec"), message, "add a MachineHealthCheck for them")
 
 
-def _repairing(health_check: Object, _: Scope) -> Iterator[Mistake]:
+def _repairing(health_check: Object, _: Scope) -> Iterator[Finding]:
     if condition(health_check, "RemediationAllowed").get("status") == "False":
         message = "more machines are unhealthy than it allows, so it has stopped replacing them"
         remedy = "find the common cause, then delete the failed Machines"
-        yield Mistake(UNUSABLE, "not-ready:remediation", at(health_check, "status"), message, remedy)
+        yield UNUSABLE.failed("not-ready:remediation", at(health_check, "status"), message, remedy)
 
 
-def _observed(obj: Object, _: Scope) -> list[Mistake]:
+def _observed(obj: Object, _: Scope) -> list[Finding]:
     """Must be the last rule of a kind, so that it hides no mistake."""
     observed, generation = value_at(obj, "status.observedGeneration"), obj["metadata"].get("generation", 0)
     if observed is not None and observed < generation:

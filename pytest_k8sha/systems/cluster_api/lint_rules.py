@@ -9,13 +9,13 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
@@ -58,16 +58,16 @@ def covers(health_check: Object, workers: Object) -> bool:
     return same_cluster and selects(health_check["spec"].get("selector"), machine_labels(workers))
 
 
-def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Mistake]:
+def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
     for path in ("spec.controlPlaneRef", "spec.infrastructureRef"):
         for other in _siblings(cluster, scope, CLUSTER).values():
             ours, theirs = ([value_at(obj, f"{path}.{key}") for key in ("kind", "name")] for obj in (cluster, other))
             if other is not cluster and all(ours) and ours == theirs:
                 message = f"Cluster {name_of(other)} refers to the same {' '.join(ours)}"
-                yield Mistake(NOT_CONFINED, f"shared:{path}", at(cluster, path), message, "give each Cluster its own")
+                yield NOT_CONFINED.failed(f"shared:{path}", at(cluster, path), message, "give each Cluster its own")
 
 
-def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Mistake]:
+def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     path = f"{_KUBEADM}.etcd.external.endpoints"
     for other in scope.objects(*CONTROL_PLANE):
         shared = {*(value_at(control_plane, path) or ())} & {*(value_at(other, path) or ())}
@@ -76,66 +76,66 @@ def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Mistake]:
         if other is not control_plane and is_remote and len(prefixes) == 1:
             message = f"KubeadmControlPlane {name_of(other)} has the same etcd and prefix, so both serve the same data"
             remedy = "create each cluster with its own etcd"
-            yield Mistake(NOT_CONFINED, "shared-etcd", at(control_plane, path), message, remedy)
+            yield NOT_CONFINED.failed("shared-etcd", at(control_plane, path), message, remedy)
 
 
-def _authorization(control_plane: Object, _: Scope) -> Iterator[Mistake]:
+def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if "AlwaysAllow" in _argument(control_plane, "authorization-mode"):
         message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
         remedy = "bind the users to roles, then remove the argument"
-        yield Mistake(NOT_CONFINED, "always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy)
+        yield NOT_CONFINED.failed("always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy)
 
 
-def _cluster(cluster: Object, _: Scope) -> Iterator[Mistake]:
+def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
     pods, services = (value_at(cluster, f"spec.clusterNetwork.{key}.cidrBlocks") or [] for key in ("pods", "services"))
     if "$" not in f"{pods}{services}":
         yield from overlapping_ranges(at(cluster, "spec.clusterNetwork"), pods, services)
     if value_at(cluster, path := "spec.topology.controlPlane.replicas") == 1:
-        yield Mistake(FRAGILE, "one-replica", at(cluster, path), "its control plane has 1 machine", f"set {path}: 3")
+        yield FRAGILE.failed("one-replica", at(cluster, path), "its control plane has 1 machine", f"set {path}: 3")
     if value_at(cluster, "spec.paused") is True:
         message, remedy = "it is paused, so no machine is replaced", "after the maintenance, set spec.paused: false"
-        yield Mistake(FRAGILE, "paused", at(cluster, "spec.paused"), message, remedy)
+        yield FRAGILE.failed("paused", at(cluster, "spec.paused"), message, remedy)
 
 
-def _control_plane(control_plane: Object, _: Scope) -> Iterator[Mistake]:
+def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
     replicas, location = control_plane["spec"].get("replicas", 1), at(control_plane, "spec.replicas")
     if not isinstance(replicas, int):  # a variable of a template
         return
     if replicas == 1:
-        yield Mistake(FRAGILE, "one-replica", location, "the control plane has 1 machine", "set spec.replicas: 3")
+        yield FRAGILE.failed("one-replica", location, "the control plane has 1 machine", "set spec.replicas: 3")
     elif replicas < 1 or (replicas % 2 == 0 and not value_at(control_plane, f"{_KUBEADM}.etcd.external")):
         message = f"it has {replicas} machines, but an etcd on those machines needs an odd number"
-        yield Mistake(UNUSABLE, "even-replicas", location, message, f"set spec.replicas: {max(replicas + 1, 3)}")
+        yield UNUSABLE.failed("even-replicas", location, message, f"set spec.replicas: {max(replicas + 1, 3)}")
     path, surge = _first(control_plane, *(f"{rollout}.rollingUpdate.maxSurge" for rollout in _ROLLOUT))
     if surge == 0 and replicas < 3:
         message = "a rollout that removes a machine first needs 3 machines"
-        yield Mistake(UNUSABLE, "no-surge", at(control_plane, path), message, f"set {path}: 1")
+        yield UNUSABLE.failed("no-surge", at(control_plane, path), message, f"set {path}: 1")
 
 
-def _workers(workers: Object, scope: Scope) -> Iterator[Mistake]:
+def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
     name, path = workers["spec"]["clusterName"], "spec.template.spec.clusterName"
     if value_at(workers, path) not in {None, name}:
         message = f"its template belongs to another cluster than {name}"
-        yield Mistake(UNUSABLE, "other-cluster", at(workers, path), message, f"set {path}: {name}")
+        yield UNUSABLE.failed("other-cluster", at(workers, path), message, f"set {path}: {name}")
     if not selects(workers["spec"].get("selector") or {}, machine_labels(workers)):
         message, remedy = "its selector does not match its template", "add the labels to spec.template.metadata.labels"
-        yield Mistake(UNUSABLE, "selector-mismatch", at(workers, "spec.selector"), message, remedy)
+        yield UNUSABLE.failed("selector-mismatch", at(workers, "spec.selector"), message, remedy)
     path, update = _first(workers, *(f"{rollout}.rollingUpdate" for rollout in _ROLLOUT))
     if update and (update.get("maxSurge"), update.get("maxUnavailable", 0)) == (0, 0):
         message = "with maxSurge and maxUnavailable at 0, no machine can be replaced"
-        yield Mistake(UNUSABLE, "no-surge", at(workers, path), message, "set maxSurge: 1")
+        yield UNUSABLE.failed("no-surge", at(workers, path), message, "set maxSurge: 1")
     reference = value_at(_siblings(workers, scope, CLUSTER).get(name), "spec.controlPlaneRef.name")
     version = value_at(_siblings(workers, scope, CONTROL_PLANE).get(reference), "spec.version")
     if 0 < _minor(version) < _minor(value_at(workers, path := "spec.template.spec.version")):
         message = f"its machines are newer than the control plane, which has {version}, so none is created"
-        yield Mistake(FRAGILE, "version-skew", at(workers, path), message, "upgrade the control plane first")
+        yield FRAGILE.failed("version-skew", at(workers, path), message, "upgrade the control plane first")
 
 
-def _health_check(health_check: Object, scope: Scope) -> Iterator[Mistake]:
+def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
     name, selector = health_check["spec"]["clusterName"], health_check["spec"].get("selector") or {}
     if not any(selector.values()) or (selector.get("matchLabels") or {}).get(CLUSTER_NAME, name) != name:
         message, remedy = "its selector is empty, or names another cluster", f"select machines of {name} by label"
-        yield Mistake(UNUSABLE, "invalid-selector", at(health_check, "spec.selector"), message, remedy)
+        yield UNUSABLE.failed("invalid-selector", at(health_check, "spec.selector"), message, remedy)
     path, limit = _first(health_check, "spec.remediation.triggerIf.unhealthyLessThanOrEqualTo", "spec.maxUnhealthy")
     if _first(health_check, "spec.remediation.triggerIf.unhealthyInRange", "spec.unhealthyRange")[1]:
         return  # the range takes precedence
@@ -146,7 +146,7 @@ def _health_check(health_check: Object, scope: Scope) -> Iterator[Mistake]:
     if limit in {0, "0%"} or (is_percentage and scaled(limit, machines, up=False) == 0):
         share = f" of {machines} machines, rounded down," if is_percentage else ""
         message = f"it repairs only while at most {limit}{share} are unhealthy, so it never repairs a machine"
-        yield Mistake(FRAGILE, "never-repairs", at(health_check, path), message, f"set {path}: 1")
+        yield FRAGILE.failed("never-repairs", at(health_check, path), message, f"set {path}: 1")
 
 
 ISOLATION: ObjectRules = {CLUSTER: [_shared_parts], CONTROL_PLANE: [_shared_etcd, _authorization]}

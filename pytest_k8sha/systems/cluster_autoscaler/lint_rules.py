@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import ONLY_SPOT
-from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -29,8 +31,8 @@ SPOT_LABELS = {
 _SETTINGS = re.compile(r"^scaleDown:", re.MULTILINE)
 
 
-def _config_map(config_map: Object, scope: Scope) -> Iterator[Mistake]:
-    name, data, at = name_of(config_map), config_map.get("data") or {}, Location(config_map, ("data",))
+def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
+    name, data, at = name_of(config_map), config_map.get("data") or {}, FieldPath(config_map, ("data",))
     if not name.startswith("cluster-autoscaler"):
         return
     if name == PRIORITIES:
@@ -42,20 +44,20 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Mistake]:
                 "pass flags such as --scale-down-unneeded-time and --nodes=MIN:MAX:GROUP; to prefer spot nodes, add "
                 f"--expander=priority and the ConfigMap {PRIORITIES}"
             )
-            yield Mistake(IGNORED, "settings-not-read", at / key, message, remedy, "warning")
+            yield IGNORED.failed("settings-not-read", at / key, message, remedy, "warning")
 
 
-def _priorities(config_map: Object, scope: Scope) -> Iterator[Mistake]:
-    at = Location(config_map, ("data",))
+def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
+    at = FieldPath(config_map, ("data",))
     if PRIORITIES_KEY not in (config_map.get("data") or {}):
         message = f"the priority expander reads only the key {PRIORITIES_KEY}"
-        yield Mistake(IGNORED, "settings-not-read", at, message, f"name the key {PRIORITIES_KEY}")
+        yield IGNORED.failed("settings-not-read", at, message, f"name the key {PRIORITIES_KEY}")
     commands = [
         " ".join(c.argv) for pod in scope.pods for c in pod.containers if c.repository.endswith("/cluster-autoscaler")
     ]
     if commands and not any(re.search(r"--expander[= ]\S*(?:priority|\$)", command) for command in commands):
         message = "Cluster Autoscaler runs without the priority expander, so it does not prefer these node groups"
-        yield Mistake(IGNORED, "expander-not-enabled", at, message, "add --expander=priority to its command", "warning")
+        yield IGNORED.failed("expander-not-enabled", at, message, "add --expander=priority to its command", "warning")
 
 
 def _requires_spot(pod_spec: Object) -> bool:
@@ -66,7 +68,7 @@ def _requires_spot(pod_spec: Object) -> bool:
     return bool(by_affinity or SPOT_LABELS.items() & (pod_spec.get("nodeSelector") or {}).items())
 
 
-def _workload(workload: Object, scope: Scope) -> Iterator[Mistake]:
+def _workload(workload: Object, scope: Scope) -> Iterator[Finding]:
     """A budget shows that the workload must stay up. One that also covers another workload may rely on that."""
     template, namespace = workload["spec"]["template"], workload["metadata"]["namespace"]
     if not _requires_spot(template["spec"]):
@@ -76,9 +78,7 @@ def _workload(workload: Object, scope: Scope) -> Iterator[Mistake]:
         selector = value_at(budget, "spec.selector")
         if selects(selector, labels_of(template)) and not any(selects(selector, pod.labels) for pod in elsewhere):
             message = f"it may run only on spot nodes, which are reclaimed regardless of the PodDisruptionBudget {name}"
-            yield Mistake(
-                ONLY_SPOT, "only-spot", Location(workload, ("spec", "template", "spec")), message, ONLY_SPOT.remedy
-            )
+            yield ONLY_SPOT.failed("only-spot", FieldPath(workload, ("spec", "template", "spec")), message)
             return
 
 

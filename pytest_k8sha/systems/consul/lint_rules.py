@@ -8,8 +8,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.objects import UNKNOWN
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.consul import GROUP
@@ -18,6 +17,7 @@ from pytest_k8sha.systems.consul.entries import exports_to_peers
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -61,7 +61,7 @@ NAMED_ENTRIES = ("failover", "subsets")
 SINGLETONS = {"ProxyDefaults": "global", "Mesh": "mesh"}
 
 
-def _parts(value: Any, at: Location, parent: str) -> Iterator[tuple[str, Object, Location]]:
+def _parts(value: Any, at: FieldPath, parent: str) -> Iterator[tuple[str, Object, FieldPath]]:
     """Yields each mapping that `FIELDS` describes, with the name of its parent field."""
     members = value.items() if parent in NAMED_ENTRIES else enumerate(value) if isinstance(value, list) else None
     for part, location in [(value, at)] if members is None else [(member, at / key) for key, member in members]:
@@ -80,36 +80,36 @@ def _agents(scope: Scope) -> list[Object]:
     return [agent for agent in agents if value_at(agent, "connect.enabled")]
 
 
-def _entry(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
     peerings = [
         name_of(peering) for kind in ("PeeringAcceptor", "PeeringDialer") for peering in scope.objects(GROUP, kind)
     ]
-    for parent, part, at in _parts(obj.get("spec") or {}, Location(obj, ("spec",)), "spec"):
+    for parent, part, at in _parts(obj.get("spec") or {}, FieldPath(obj, ("spec",)), "spec"):
         allowed = FIELDS[obj["kind"]][parent].split()
         for key in (key for key in part if key not in allowed):
             near = get_close_matches(str(key), allowed, n=1)
             remedy = f"write {near[0]}" if near else f"use one of: {', '.join(allowed)}"
-            yield Mistake(UNKNOWN, "unknown-field", at / key, f"the kind has no field {key} here", remedy)
+            yield UNKNOWN.failed("unknown-field", at / key, f"the kind has no field {key} here", remedy)
         # Manifests that configure the agents would also be expected to have their peerings.
         if (peer := part.get("peer")) and peer not in peerings and (peerings or _agents(scope)):
             message = f"no PeeringAcceptor or PeeringDialer in the manifests is called {peer}"
             remedy = "add one, unless the peering was made through Consul's API; WAN federation does not create peers"
-            yield Mistake(ENTRIES, f"unknown-peer:{peer}", at / "peer", message, remedy)
+            yield ENTRIES.failed(f"unknown-peer:{peer}", at / "peer", message, remedy)
     yield from {"ServiceIntentions": _intentions, "ServiceSplitter": _splitter}.get(obj["kind"], lambda *_: ())(
         obj, scope
     )
 
 
-def _needs_http(service: str, at: Location, scope: Scope) -> Iterator[Mistake]:
+def _needs_http(service: str, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     for defaults in scope.objects(GROUP, "ServiceDefaults"):
         is_beside = defaults["metadata"]["namespace"] == at.obj["metadata"]["namespace"]
         if is_beside and (name_of(defaults), value_at(defaults, "spec.protocol")) == (service, "tcp"):
             message = f"Consul rejects it, because the ServiceDefaults of {service} have protocol tcp"
-            yield Mistake(ENTRIES, "needs-http", at, message, "set the protocol to http, http2 or grpc", "error")
+            yield ENTRIES.failed("needs-http", at, message, "set the protocol to http, http2 or grpc", "error")
 
 
-def _splitter(splitter: Object, scope: Scope) -> Iterator[Mistake]:
-    at = Location(splitter, ("spec", "splits"))
+def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
+    at = FieldPath(splitter, ("spec", "splits"))
     resolvers = scope.by_name(GROUP, "ServiceResolver", splitter["metadata"]["namespace"])
     yield from _needs_http(name_of(splitter), at, scope)
     for index, split in enumerate(value_at(splitter, "spec.splits") or ()):
@@ -119,11 +119,11 @@ def _splitter(splitter: Object, scope: Scope) -> Iterator[Mistake]:
         )
         if is_local and subset and subset not in (value_at(resolver, "spec.subsets") or {}):
             message = f"Consul rejects it, because the ServiceResolver has no subset {subset}"
-            yield Mistake(ENTRIES, "unknown-subset", at / index, message, "define the subset there", "error")
+            yield ENTRIES.failed("unknown-subset", at / index, message, "define the subset there", "error")
 
 
-def _intentions(intentions: Object, scope: Scope) -> Iterator[Mistake]:
-    at, sources = Location(intentions, ("spec", "sources")), value_at(intentions, "spec.sources") or []
+def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
+    at, sources = FieldPath(intentions, ("spec", "sources")), value_at(intentions, "spec.sources") or []
     limited = {source.get("name") for source in sources if source.get("permissions") and not source.get("peer")}
     if limited:
         yield from _needs_http(value_at(intentions, "spec.destination.name"), at, scope)
@@ -135,7 +135,7 @@ def _intentions(intentions: Object, scope: Scope) -> Iterator[Mistake]:
             and source.get("action") == "allow"
         ):
             message = f"{source['name']} of peer {source['peer']} may send any request, but the local one only some"
-            yield Mistake(ENTRIES, "peer-not-limited", at / index, message, "give it the same permissions")
+            yield ENTRIES.failed("peer-not-limited", at / index, message, "give it the same permissions")
     entries = [s for obj in scope.objects(GROUP, "ServiceIntentions") for s in value_at(obj, "spec.sources") or ()]
     denies_rest = any((source.get("name"), source.get("action")) == ("*", "deny") for source in entries)
     policies = [
@@ -144,16 +144,16 @@ def _intentions(intentions: Object, scope: Scope) -> Iterator[Mistake]:
     if policies and "deny" not in policies and not denies_rest and any(s.get("action") != "deny" for s in sources):
         message = "the agents' configuration denies nothing by default, so every other service may connect too"
         remedy = 'allow each service that needs it, and then add the source {name: "*", action: deny}'
-        yield Mistake(ENTRIES, "default-allow", at, message, remedy)
+        yield ENTRIES.failed("default-allow", at, message, remedy)
 
 
-def _singleton(obj: Object, _: Scope) -> Iterator[Mistake]:
+def _singleton(obj: Object, _: Scope) -> Iterator[Finding]:
     if name_of(obj) != (name := SINGLETONS[obj["kind"]]):
-        message, at = f"Consul rejects any name but {name}", Location(obj, ("metadata", "name"))
-        yield Mistake(ENTRIES, "wrong-name", at, message, f"call it {name}", "error")
+        message, at = f"Consul rejects any name but {name}", FieldPath(obj, ("metadata", "name"))
+        yield ENTRIES.failed("wrong-name", at, message, f"call it {name}", "error")
 
 
-def _exports(exports: Object, scope: Scope) -> Iterator[Mistake]:
+def _exports(exports: Object, scope: Scope) -> Iterator[Finding]:
     yield from _entry(exports, scope)
     agents = _agents(scope)
     if (
@@ -163,7 +163,7 @@ def _exports(exports: Object, scope: Scope) -> Iterator[Mistake]:
     ):
         message = "peers connect to the servers' gRPC port with TLS, but the agents' configuration has none"
         remedy = "set ports.grpc_tls, and configure tls"
-        yield Mistake(ENTRIES, "peering-without-tls", Location(exports, ("spec", "services")), message, remedy)
+        yield ENTRIES.failed("peering-without-tls", FieldPath(exports, ("spec", "services")), message, remedy)
 
 
 LINT_RULES = [

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.core.errors import NotEvaluated, SystemAbsent
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.suites.failover.addresses import judge_mistakes, read_all
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
@@ -87,7 +87,7 @@ def check_records(cluster: Cluster, judge: Judge) -> None:
         if ready_replicas(cluster, deployment):
             judge_mistakes(judge, deployment, controller_mistakes(deployment, scope))
         else:
-            judge.bad(subject(deployment), seen="no pod is ready", remedy="see the log of its pod", code="not-ready")
+            judge.bad(deployment, seen="no pod is ready", remedy="see the log of its pod", code="not-ready")
     for obj in (obj for kind in records.SOURCES.values() for obj in scope.objects(*kind)):
         if obj["kind"] == "DNSEndpoint" or any(key.startswith("external-dns.") for key in annotations_of(obj)):
             judge_mistakes(judge, obj, object_mistakes(obj, scope))
@@ -117,7 +117,7 @@ def judge_shared(judge: Judge, publishers: Sequence[Publisher]) -> None:
             problems |= {a.name: p for a, b in shared if (p := [*_conflicts(a, b)])}
             for name, conflicts in problems.items():
                 code, message = conflicts[0] if conflicts else ("", "their records do not conflict")
-                judge.that(not conflicts, f"{name} in {clusters}", seen=message, code=code)
+                judge.that(not conflicts, ObjectRef.for_name(f"{name} in {clusters}"), seen=message, code=code)
     if not judge.findings:
         raise NotEvaluated("no two clusters publish to the same DNS zone")
 
@@ -133,7 +133,7 @@ def _judge_owners(judge: Judge, first: Controller, second: Controller, clusters:
         [controller.value(flag, default) for flag, default in flags.items()] for controller in (first, second)
     )
     policies = [first.value("policy", "sync"), second.value("policy", "sync")]
-    name, deletes = f"owner ids of {clusters}", "sync" in policies
+    name, deletes = ObjectRef.for_name(f"owner ids of {clusters}"), "sync" in policies
     if owner[-1] == "noop":
         judge.skip(name, "no registry is used")
     elif "$(" in owner[0] + other[0]:
@@ -189,7 +189,7 @@ def judge_ttl(judge: Judge, publishers: Sequence[Publisher], rto: float) -> None
     for publisher in publishers:
         shared = {record.name for other in publishers if publisher.may_share_zones(other) for record in other.records}
         for record in (record for record in publisher.records if record.identifier or record.name in shared):
-            name = f"{record.name} in {publisher.cluster}"
+            name = ObjectRef.for_name(f"{record.name} in {publisher.cluster}")
             if record.ttl is None:
                 judge.unsure(name, "it sets no TTL, and the provider's default is unknown")
             else:

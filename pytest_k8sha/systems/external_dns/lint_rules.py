@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import DNS_RECORD
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.external_dns import records
@@ -19,6 +19,7 @@ from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL,
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.external_dns.records import Record
@@ -31,11 +32,11 @@ PER_CLUSTER = (
 )
 
 
-def record_mistakes(record: Record) -> Iterator[Mistake]:
+def record_mistakes(record: Record) -> Iterator[Finding]:
     properties = {key: value for key, value in record.properties.items() if "$" not in value}
 
-    def mistake(code: str, message: str, remedy: str) -> Mistake:
-        return Mistake(DNS_RECORD, code, record.location, f"{record.name}: {message}", remedy)
+    def mistake(code: str, message: str, remedy: str) -> Finding:
+        return DNS_RECORD.failed(code, record.location, f"{record.name}: {message}", remedy)
 
     if "ttl" in properties and record.ttl is None:
         yield mistake(
@@ -88,17 +89,17 @@ def _versions(record: Record) -> set[int]:
     return versions
 
 
-def object_mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     yield from (mistake for record in records.records_of(obj) for mistake in record_mistakes(record))
     at, keys = (
-        Location(obj, ("metadata", "annotations")),
+        FieldPath(obj, ("metadata", "annotations")),
         [key for key in annotations_of(obj) if key.startswith((ALPHA_PREFIX, PREFIX))],
     )
     names = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
     for key in keys:
         if (name := key.partition("/")[2]) not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):
-            yield Mistake(
-                DNS_RECORD, f"unknown-annotation:{name}", at / key, f"{name} is ignored", f"write {near[0]}", "warning"
+            yield DNS_RECORD.failed(
+                f"unknown-annotation:{name}", at / key, f"{name} is ignored", f"write {near[0]}", "warning"
             )
     prefixes = (
         tuple(prefix for controller in records.controllers(scope) for prefix in controller.prefixes) if keys else ()
@@ -106,10 +107,10 @@ def object_mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
     if prefixes and not any(key.startswith(prefixes) for key in annotations_of(obj)):
         message = f"external-dns reads only annotations that begin with {prefixes[0]}, and ignores these"
         remedy = "add the annotations with that prefix; the default prefix changed in version 0.22"
-        yield Mistake(DNS_RECORD, "prefix-not-read", at / keys[0], message, remedy)
+        yield DNS_RECORD.failed("prefix-not-read", at / keys[0], message, remedy)
 
 
-def _federated(obj: Object, _: Scope) -> Iterator[Mistake]:
+def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
     """A cluster gets annotations only from its overrides. Those of the template show what the author means to give to
     every cluster."""
     template, clusters = value_at(obj, "spec.template") or {}, value_at(obj, "spec.placement.clusters")
@@ -121,33 +122,33 @@ def _federated(obj: Object, _: Scope) -> Iterator[Mistake]:
             if not parent and override.get("path") and override.get("op") != "remove":
                 annotations |= {key[1:].replace("~1", "/"): override["value"]} if key else override["value"]
         copy = {**template, "metadata": {"annotations": annotations}}
-        at = Location(obj, ("spec", "overrides", index))
+        at = FieldPath(obj, ("spec", "overrides", index))
         for record in (replace(record, location=at) for record in records.annotated(copy, at) if record.is_explicit):
             yield from record_mistakes(record)
             if any(records.contest(record, earlier) for earlier in published):
-                yield Mistake(DNS_RECORD, "record-contested", at, f"several clusters {_contested(record)}", PER_CLUSTER)
+                yield DNS_RECORD.failed("record-contested", at, f"several clusters {_contested(record)}", PER_CLUSTER)
             published.append(record)
     is_shared = (
         len(clusters) > 1 if clusters is not None else value_at(obj, "spec.placement.clusterSelector") is not None
     )
     for record in (
-        records.annotated(template, Location(obj, ("spec", "template"))) if is_shared and not published else ()
+        records.annotated(template, FieldPath(obj, ("spec", "template"))) if is_shared and not published else ()
     ):
         if record.is_explicit and records.contest(record, record):
             message = f"with these annotations, all clusters would {_contested(record)}"
-            yield Mistake(DNS_RECORD, "record-contested", record.location, message, PER_CLUSTER, "warning")
+            yield DNS_RECORD.failed("record-contested", record.location, message, PER_CLUSTER, "warning")
             if "ttl" not in record.properties:
                 message = (
                     f"{record.name} has the provider's default TTL, often {DEFAULT_TTL} s, which delays a failover"
                 )
-                yield Mistake(DNS_RECORD, "default-ttl", record.location, message, "set the annotation ttl", "note")
+                yield DNS_RECORD.failed("default-ttl", record.location, message, "set the annotation ttl", "note")
 
 
 def _contested(record: Record) -> str:
     return f"publish the same record {record.name}, which leads to only one of them and does not fail over"
 
 
-def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Mistake]:
+def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if "external-dns" not in str(value_at(deployment, "spec.template.spec.containers")):
         return
     for controller in (c for c in records.controllers(scope) if c.container.pod.owner is deployment):
@@ -159,10 +160,10 @@ def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Mistake]:
                     "review the planned changes in its log, then remove the flag; with --policy=sync, it then deletes "
                     "each record that it owns and that no source defines"
                 )
-            yield Mistake(DNS_RECORD, "dry-run", at, "with --dry-run, it changes no record", remedy, "warning")
+            yield DNS_RECORD.failed("dry-run", at, "with --dry-run, it changes no record", remedy, "warning")
         if (controller.value("registry"), controller.value("policy")) == ("noop", "sync"):
             message = "with --registry=noop and --policy=sync, it deletes the records of other clusters in its zones"
-            yield Mistake(DNS_RECORD, "no-registry", at, message, "use --policy=upsert-only, or a registry", "warning")
+            yield DNS_RECORD.failed("no-registry", at, message, "use --policy=upsert-only, or a registry", "warning")
 
 
 LINT_RULES = [

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core import durations
-from pytest_k8sha.rules.lint.mistakes import Location
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.external_dns import GROUP
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ class Record:
 
     name: str
     properties: dict[str, str]
-    location: Location
+    location: FieldPath
     prefix: str = ""
     is_explicit: bool = True
     """False for the host of an Ingress that has no annotation of external-dns."""
@@ -56,7 +56,7 @@ class Record:
         return seconds if seconds and 1 <= seconds < 2**31 else None
 
 
-def annotated(obj: Object, at: Location, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
+def annotated(obj: Object, at: FieldPath, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
     """Yields the records of a Service or an Ingress, or of the template of one at ``at``."""
     annotations = value_at(obj, "metadata.annotations") or {}
     prefix = next((prefix for prefix in prefixes if any(key.startswith(prefix) for key in annotations)), "")
@@ -73,7 +73,7 @@ def annotated(obj: Object, at: Location, prefixes: tuple[str, ...] = (ALPHA_PREF
 
 def records_of(obj: Object, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
     if obj["kind"] != "DNSEndpoint":
-        yield from annotated(obj, Location(obj), prefixes)
+        yield from annotated(obj, FieldPath(obj), prefixes)
         return
     for index, endpoint in enumerate(value_at(obj, "spec.endpoints") or ()):
         properties = {
@@ -84,7 +84,7 @@ def records_of(obj: Object, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) 
         properties |= {key: str(endpoint[field]) for key, field in fields.items() if endpoint.get(field)}
         properties["target"] = ",".join(endpoint.get("targets") or ())
         name = endpoint.get("dnsName", "").rstrip(".").lower()
-        yield Record(name, properties, Location(obj, ("spec", "endpoints", index)))
+        yield Record(name, properties, FieldPath(obj, ("spec", "endpoints", index)))
 
 
 @dataclass(frozen=True)

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import group_of, name_of, value_at
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -19,19 +20,15 @@ KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"
 _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}
 
 
-def release(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = obj.get("spec") or {}, Location(obj, ("spec",))
+def release(obj: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     if _depends_on_itself(obj, scope):
         message = "its dependencies lead back to it, so Flux never applies it"
-        yield Mistake(NOT_PLACED, "dependency-cycle", at / "dependsOn", message, "remove one dependency of the cycle")
+        yield NOT_PLACED.failed("dependency-cycle", at / "dependsOn", message, "remove one dependency of the cycle")
     if "kubeConfig" in spec and len({"secretRef", "configMapRef"} & spec["kubeConfig"].keys()) != 1:
         message = "the API server rejects it: kubeConfig needs exactly one of secretRef and configMapRef"
-        yield Mistake(
-            REJECTED,
-            "invalid-kubeconfig",
-            at / "kubeConfig",
-            message,
-            "name the cluster's kubeconfig under secretRef.name",
+        yield REJECTED.failed(
+            "invalid-kubeconfig", at / "kubeConfig", message, "name the cluster's kubeconfig under secretRef.name"
         )
     if obj["kind"] == "Kustomization" and spec.get("kubeConfig") and spec.get("sourceRef"):
         siblings = scope.by_name(KUSTOMIZE, "Kustomization", obj["metadata"]["namespace"])
@@ -39,8 +36,7 @@ def release(obj: Object, scope: Scope) -> Iterator[Mistake]:
             (n for n, other in siblings.items() if n < name_of(obj) and _content(other) == _content(obj)), ""
         ):
             message = f"it applies the same files to the same cluster as the Kustomization {twin}"
-            yield Mistake(
-                NOT_PLACED,
+            yield NOT_PLACED.failed(
                 "same-cluster",
                 at / "kubeConfig",
                 message,

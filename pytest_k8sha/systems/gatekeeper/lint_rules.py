@@ -7,7 +7,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
@@ -15,6 +15,7 @@ from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -24,15 +25,14 @@ _COMMENT = re.compile(r"^\s*#.*$", re.MULTILINE)
 _PREFIX_LIST = re.compile(r"(\w+) *:?= *input\.parameters\.(\w+)\[_\]")
 
 
-def _template(template: Object, scope: Scope) -> Iterator[Mistake]:
+def _template(template: Object, scope: Scope) -> Iterator[Finding]:
     kind = value_at(template, _KIND)
     if not kind:
         return
     if name_of(template) != kind.lower():
-        yield Mistake(
-            POLICY_NOT_LOADED,
+        yield POLICY_NOT_LOADED.failed(
             "name-differs-from-kind",
-            Location(template, ("metadata", "name")),
+            FieldPath(template, ("metadata", "name")),
             f"Gatekeeper rejects a template whose name is not its kind in lower case, so no {kind} can be created",
             f"write {kind.lower()}",
         )
@@ -40,7 +40,7 @@ def _template(template: Object, scope: Scope) -> Iterator[Mistake]:
     for index, target in enumerate(value_at(template, "spec.targets") or []):
         rego = _COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), target.get("rego") or "")
         yield from _rego(
-            rego, "".join(target.get("libs") or ()), Location(template, ("spec", "targets", index, "rego"))
+            rego, "".join(target.get("libs") or ()), FieldPath(template, ("spec", "targets", index, "rego"))
         )
         prefix_lists += [
             parameter
@@ -55,20 +55,18 @@ def _template(template: Object, scope: Scope) -> Iterator[Mistake]:
             yield from _prefixes(constraint, parameter)
 
 
-def _rego(rego: str, libraries: str, at: Location) -> Iterator[Mistake]:
+def _rego(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
     containers = re.search(r"spec\.containers\[", rego)
     missing = [field for field in ("initContainers", "ephemeralContainers") if field not in rego + libraries]
     if containers and missing and re.search(r"\.(image|securityContext)\b", rego):
-        yield Mistake(
-            POLICY_GAP,
+        yield POLICY_GAP.failed(
             f"containers-not-checked:{','.join(missing)}",
             at.at_line(rego.count("\n", 0, containers.start())),
             f"the policy does not read {' or '.join(missing)}, so it admits any such container",
             f"apply the same condition to {' and '.join(f'spec.{field}' for field in missing)}",
         )
     if call := re.search(r"(?<![\w.])(any|all|re_match)\(", rego):
-        yield Mistake(
-            POLICY_NOT_LOADED,
+        yield POLICY_NOT_LOADED.failed(
             f"deprecated-function:{call[1]}",
             at.at_line(rego.count("\n", 0, call.start())),
             f"{call[1]}() is deprecated, and does not compile as Rego v1",
@@ -77,35 +75,34 @@ def _rego(rego: str, libraries: str, at: Location) -> Iterator[Mistake]:
         )
 
 
-def _parameters(constraint: Object, template: Object) -> Iterator[Mistake]:
+def _parameters(constraint: Object, template: Object) -> Iterator[Finding]:
     schema = value_at(template, "spec.crd.spec.validation.openAPIV3Schema") or {}
     declared = schema.get("properties") or {}
     is_open = schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties")
     for name in value_at(constraint, "spec.parameters") or {} if declared and not is_open else ():
         if name not in declared:
-            yield Mistake(
-                POLICY_NOT_LOADED,
+            yield POLICY_NOT_LOADED.failed(
                 f"unknown-parameter:{name}",
-                Location(constraint, ("spec", "parameters", name)),
+                FieldPath(constraint, ("spec", "parameters", name)),
                 f"ConstraintTemplate {name_of(template)} does not declare the parameter {name}",
                 f"write {' or '.join(get_close_matches(name, declared, n=1) or declared)}",
                 "warning",
             )
 
 
-def _match(constraint: Object, scope: Scope) -> Iterator[Mistake]:
-    at, match = Location(constraint, ("spec", "match")), value_at(constraint, "spec.match") or {}
+def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
+    at, match = FieldPath(constraint, ("spec", "match")), value_at(constraint, "spec.match") or {}
     if (action := value_at(constraint, "spec.enforcementAction")) in {"dryrun", "warn"}:
         message = f"with enforcementAction {action}, the constraint denies nothing"
         remedy = "first correct the violations in its status, then set deny"
-        yield Mistake(
-            POLICY_GAP, "not-enforced", Location(constraint, ("spec", "enforcementAction")), message, remedy, "note"
+        yield POLICY_GAP.failed(
+            "not-enforced", FieldPath(constraint, ("spec", "enforcementAction")), message, remedy, "note"
         )
     kinds = {kind for entry in match.get("kinds") or [] for kind in entry.get("kinds") or []}
     if kinds == {"Pod"} and not scope.objects("expansion.gatekeeper.sh", "ExpansionTemplate"):
         message = "it matches only pods: a Deployment that violates it is accepted, and then gets no pods"
         remedy = "add an ExpansionTemplate for the workload kinds, so that their authors see the denial"
-        yield Mistake(POLICY_GAP, "workloads-not-matched", at / "kinds", message, remedy, "note")
+        yield POLICY_GAP.failed("workloads-not-matched", at / "kinds", message, remedy, "note")
     other_scopes = [
         set(value_at(other, "spec.match.namespaces") or ())
         for template in scope.objects(*TEMPLATES)
@@ -120,20 +117,20 @@ def _match(constraint: Object, scope: Scope) -> Iterator[Mistake]:
         missing = ", ".join(sorted(usual - covered))
         message = f"all other constraints also apply to {missing}, but no {constraint['kind']} does"
         remedy = f"first check that the workloads there comply, then add {missing}"
-        yield Mistake(POLICY_GAP, "namespace-not-covered", at / "namespaces", message, remedy)
+        yield POLICY_GAP.failed("namespace-not-covered", at / "namespaces", message, remedy)
 
 
-def _prefixes(constraint: Object, parameter: str) -> Iterator[Mistake]:
+def _prefixes(constraint: Object, parameter: str) -> Iterator[Finding]:
     """The template compares the start of each image name with the items of this parameter."""
     for index, prefix in enumerate((value_at(constraint, "spec.parameters") or {}).get(parameter) or []):
-        at = Location(constraint, ("spec", "parameters", parameter, index))
+        at = FieldPath(constraint, ("spec", "parameters", parameter, index))
         if "/" not in prefix and "." in prefix and ":" not in prefix:
             message = f"the prefix {prefix} also matches any host that starts with it, such as {prefix}.example.org"
-            yield Mistake(POLICY_GAP, "open-prefix", at, message, f"write {prefix}/")
+            yield POLICY_GAP.failed("open-prefix", at, message, f"write {prefix}/")
         elif prefix.startswith("docker.io/"):
             message = "the policy compares image names as written, so it denies a short name such as nginx"
             remedy = "write the full name, with docker.io, in each pod"
-            yield Mistake(POLICY_GAP, "short-names-denied", at, message, remedy, "note")
+            yield POLICY_GAP.failed("short-names-denied", at, message, remedy, "note")
 
 
 LINT_RULES = [LintRules(objects={TEMPLATES: _template})]

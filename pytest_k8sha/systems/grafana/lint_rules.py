@@ -6,13 +6,13 @@ import json
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -28,11 +28,11 @@ NOT_LOADED = Rule(
 )
 
 
-def _dashboards(config_map: Object, _: Scope) -> Iterator[Mistake]:
+def _dashboards(config_map: Object, _: Scope) -> Iterator[Finding]:
     for key, text in (config_map.get("data") or {}).items() if LABEL in labels_of(config_map) else ():
         if not key.endswith(".json"):
             continue
-        at = Location(config_map, ("data", key))
+        at = FieldPath(config_map, ("data", key))
         try:
             dashboard = json.loads(text)
         except RecursionError:
@@ -40,12 +40,12 @@ def _dashboards(config_map: Object, _: Scope) -> Iterator[Mistake]:
         except json.JSONDecodeError as error:
             message = f"the dashboard {key} is not valid JSON: {error.msg}"
             remedy = 'correct the JSON; a quote within a string is written as \\"'
-            yield Mistake(NOT_LOADED, "invalid-json", at.at_line(error.lineno - 1), message, remedy)
+            yield NOT_LOADED.failed("invalid-json", at.at_line(error.lineno - 1), message, remedy)
             continue
         if isinstance(dashboard, dict) and "dashboard" in dashboard and not dashboard.get("title"):
             message = f'{key} is wrapped in "dashboard", as for the HTTP API, so Grafana finds no title in the file'
             remedy = 'make the object under "dashboard" the top level of the file'
-            yield Mistake(NOT_LOADED, "api-wrapper", at, message, remedy, "warning")
+            yield NOT_LOADED.failed("api-wrapper", at, message, remedy, "warning")
 
 
 LINT_RULES = [LintRules(objects={("", "ConfigMap"): _dashboards})]

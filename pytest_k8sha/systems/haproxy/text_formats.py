@@ -8,12 +8,13 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.network_rules import BACKENDS, PASSWORD, SYNTAX
-from pytest_k8sha.rules.lint.text_files import TextFormat, TextMistake
+from pytest_k8sha.rules.lint.text_files import TextFormat
 from pytest_k8sha.systems.haproxy import config
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.haproxy.config import Line, Section
@@ -34,7 +35,7 @@ _HEALTH_CHECK = (
 )
 
 
-def _mistakes(files: Sequence[TextFile]) -> Iterator[TextMistake]:
+def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
     parsed = {file: config.parse(file.text) for file in files}
     all_backends = {s.name for sections in parsed.values() for s in sections if s.kind in {"backend", "listen"}}
     for file, sections in parsed.items():
@@ -56,33 +57,33 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[TextMistake]:
                 yield from _api_timeouts(file, backend, frontends.get(name, []))
 
 
-def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[TextMistake]:
+def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
     for line in sections[0].lines[:1] if sections[1:] else ():
         message = "HAProxy does not start, because this line is before the first section"
-        yield TextMistake(SYNTAX, "outside-section", file, line.number, message, "move it into a section")
+        yield SYNTAX.failed("outside-section", file.at_line(line.number), message, "move it into a section")
     has_conditions = ".if" in file.text
     for section in sections[1:]:
         if section.header.argument(0).endswith(":"):
             message = f"HAProxy does not start: `{section.kind}:` is YAML, and not the keyword of a section"
             remedy = "remove the colon from each section header, and keep the configuration in its own file"
-            yield TextMistake(SYNTAX, "yaml-syntax", file, section.header.number, message, remedy)
+            yield SYNTAX.failed("yaml-syntax", file.at_line(section.header.number), message, remedy)
         names = set()
         for server in section.declared("server") if section.kind != "peers" and not has_conditions else ():
             if (name := server.argument(1)) in names and "id" not in server.arguments:
                 message = f"HAProxy does not start, because {section} has two servers called {name}"
-                yield TextMistake(SYNTAX, "duplicate-server", file, server.number, message, "rename one of them")
+                yield SYNTAX.failed("duplicate-server", file.at_line(server.number), message, "rename one of them")
             names.add(name)
     if sections[1:] and not file.text.endswith("\n"):
         message = "HAProxy 2.3 and later do not start, because the last line has no line break"
         remedy = "end the file with a line break; in YAML, write | instead of |-"
-        yield TextMistake(SYNTAX, "no-final-line-break", file, file.text.count("\n"), message, remedy)
+        yield SYNTAX.failed("no-final-line-break", file.at_line(file.text.count("\n")), message, remedy)
 
 
 def _references(
     file: TextFile, section: Section, backends: dict[str, Section], all_backends: set[str]
-) -> Iterator[TextMistake]:
+) -> Iterator[Finding]:
     for line in section.lines if section.kind in {"frontend", "listen"} else ():
-        name, mistake = line.argument(1), partial(TextMistake, SYNTAX, file=file, line=line.number)
+        name, mistake = line.argument(1), partial(SYNTAX.failed, at=file.at_line(line.number))
         if line.argument(0) not in {"default_backend", "use_backend"} or re.search(r"[%$\"']", name):
             continue
         if name not in all_backends:
@@ -99,8 +100,8 @@ def _references(
             yield mistake("mode-mismatch", message=message, remedy="give both the same mode")
 
 
-def _api_health(file: TextFile, backend: Section) -> Iterator[TextMistake]:
-    servers, mistake = backend.declared("server"), partial(TextMistake, BACKENDS, file=file, line=backend.header.number)
+def _api_health(file: TextFile, backend: Section) -> Iterator[Finding]:
+    servers, mistake = backend.declared("server"), partial(BACKENDS.failed, at=file.at_line(backend.header.number))
     has = backend.has_option
     uses_http = backend.setting(_check_type, _check_type) == "httpchk"  # the last of these options replaces the others
     checked = [server for server in servers if has(server, "check")]
@@ -131,7 +132,7 @@ def _connects_with_tls(line: Line) -> bool | None:
     return (line.arguments[:2] == ("http-check", "connect") and not _TLS_OPTIONS.isdisjoint(line.arguments)) or None
 
 
-def _api_timeouts(file: TextFile, backend: Section, frontends: Sequence[Section]) -> Iterator[TextMistake]:
+def _api_timeouts(file: TextFile, backend: Section, frontends: Sequence[Section]) -> Iterator[Finding]:
     frontends = [*frontends, backend] if backend.kind == "listen" else frontends
     lines = [backend.last("timeout", "server"), *(frontend.last("timeout", "client") for frontend in frontends)]
     timeouts = [(value, line.number) for line in lines if line and (value := config.seconds(line.argument(2)))]
@@ -141,10 +142,10 @@ def _api_timeouts(file: TextFile, backend: Section, frontends: Sequence[Section]
         message = f"{backend} closes a connection after {value:g} s without data, which ends idle watches of {clients}"
         severity: Severity = "warning" if value <= CLIENT_PING else "note"
         remedy = "add `timeout tunnel 1h` to the backend"
-        yield TextMistake(BACKENDS, "short-idle-timeout", file, number, message, remedy, severity)
+        yield BACKENDS.failed("short-idle-timeout", file.at_line(number), message, remedy, severity)
 
 
-def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[TextMistake]:
+def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
     """Reports a password of a ``defaults`` section once, for the first proxy that exposes it."""
     visited = set[int]()
     for section in sections:
@@ -158,7 +159,7 @@ def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[TextMis
                 if "$" not in password and password.lower() in {*COMMON_PASSWORDS, user.lower()}:
                     message = f"the statistics page of {section} is open to the network with a commonly used password"
                     remedy = "use a random password, and bind the page to a management address"
-                    yield TextMistake(PASSWORD, "common-password", file, line.number, message, remedy)
+                    yield PASSWORD.failed("common-password", file.at_line(line.number), message, remedy)
             source = source.defaults
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants import limits
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
@@ -14,28 +14,29 @@ from pytest_k8sha.systems.hnc import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 
-def _singleton(obj: Object, name: str) -> Iterator[Mistake]:
+def _singleton(obj: Object, name: str) -> Iterator[Finding]:
     if name_of(obj) != name:
         message = f"HNC accepts only the name {name} for this kind"
-        yield Mistake(HIERARCHY, "wrong-name", Location(obj, ("metadata", "name")), message, f"write {name}")
+        yield HIERARCHY.failed("wrong-name", FieldPath(obj, ("metadata", "name")), message, f"write {name}")
 
 
-def _configuration(configuration: Object, _: Scope) -> Iterator[Mistake]:
+def _configuration(configuration: Object, _: Scope) -> Iterator[Finding]:
     yield from _singleton(configuration, "config")
     configured = [("rbac.authorization.k8s.io", resource) for resource in ("roles", "rolebindings")]
     for index, entry in enumerate(value_at(configuration, "spec.resources") or []):
         if (key := (entry.get("group", ""), entry["resource"])) in configured:
-            at = Location(configuration, ("spec", "resources", index))
+            at = FieldPath(configuration, ("spec", "resources", index))
             message = f"HNC rejects a second mode for {key[1]}; roles and rolebindings are always propagated"
-            yield Mistake(HIERARCHY, f"configured-twice:{key[1]}", at, message, "remove the entry")
+            yield HIERARCHY.failed(f"configured-twice:{key[1]}", at, message, "remove the entry")
         configured.append(key)
 
 
-def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Mistake]:
+def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Finding]:
     yield from _singleton(hierarchy, "hierarchy")
     parents = {name_of(a): a["metadata"]["namespace"] for a in scope.objects(GROUP, "SubnamespaceAnchor")}
     for other in scope.objects(GROUP, "HierarchyConfiguration"):
@@ -46,16 +47,16 @@ def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Mistake]:
         path.append(parents[path[-1]])
     if path[1:] and path[-1] == path[0] and value_at(hierarchy, "spec.parent"):
         message = f"the parents form a cycle: {' -> '.join(path)}"
-        yield Mistake(HIERARCHY, "cycle", Location(hierarchy, ("spec", "parent")), message, "remove one parent")
+        yield HIERARCHY.failed("cycle", FieldPath(hierarchy, ("spec", "parent")), message, "remove one parent")
 
 
-def _anchor(anchor: Object, scope: Scope) -> Iterator[Mistake]:
+def _anchor(anchor: Object, scope: Scope) -> Iterator[Finding]:
     name, parent = name_of(anchor), anchor["metadata"]["namespace"]
     first = next(other for other in scope.objects(GROUP, "SubnamespaceAnchor") if name_of(other) == name)
     if name == parent or first["metadata"]["namespace"] != parent:
         message = f"the namespace {name} already has another place in the hierarchy; names are unique in a cluster"
         remedy = f"choose another name, such as {parent}-{name}"
-        yield Mistake(HIERARCHY, "anchor-conflict", Location(anchor, ("metadata", "name")), message, remedy)
+        yield HIERARCHY.failed("anchor-conflict", FieldPath(anchor, ("metadata", "name")), message, remedy)
 
 
 LINT_RULES = [

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NEVER_MATCHES,
     OPEN_ACCESS,
@@ -22,6 +23,7 @@ from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object
@@ -36,19 +38,19 @@ def selector_of(obj: Object) -> dict[str, str]:
     return value_at(obj, "spec.selector.matchLabels") or {}
 
 
-def authorization_policy(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    mesh, spec, at = mesh_of(scope), spec_of(obj), Location(obj, ("spec",))
+def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
+    mesh, spec, at = mesh_of(scope), spec_of(obj), FieldPath(obj, ("spec",))
     action, rules = spec.get("action", "ALLOW"), spec.get("rules") or []
     yield from _selects_nothing(obj, mesh)
     if action in {"DENY", "CUSTOM"} and not rules:
         message, remedy = f"a {action} policy without rules matches no request", "to match all, write rules: [{}]"
-        yield Mistake(REFUSED, "no-rules", at / "action", message, remedy)
+        yield REFUSED.failed("no-rules", at / "action", message, remedy)
     has_target = spec.keys() & {"selector", "targetRef", "targetRefs"}
     allows_all = action == "ALLOW" and {} in rules and is_enforced(obj)
     if allows_all and not has_target and namespace_of(obj) in mesh.root_namespaces:
         message = "its empty rule allows every request in the whole mesh, so no other ALLOW policy restricts anything"
         remedy = "give each workload an ALLOW policy for its callers, and then delete this one"
-        yield Mistake(OPEN_ACCESS, "mesh-wide-allow", at / "rules", message, remedy, "error")
+        yield OPEN_ACCESS.failed("mesh-wide-allow", at / "rules", message, remedy, "error")
     for index, rule in enumerate(rules):
         location = at / "rules" / index
         if (
@@ -58,9 +60,7 @@ def authorization_policy(obj: Object, scope: Scope) -> Iterator[Mistake]:
             and not _exempts_paths(rules[index - 1] | rule)
         ):
             message = "from and to are in separate rules, so the source may do anything, and any caller may do this"
-            yield Mistake(
-                OPEN_ACCESS, "split-rule", location, message, "if both must hold, remove the dash between them"
-            )
+            yield OPEN_ACCESS.failed("split-rule", location, message, "if both must hold, remove the dash between them")
         for number, entry in enumerate(rule.get("from") or []):
             yield from _source(entry.get("source") or {}, mesh, location / "from" / number / "source")
         for number, entry in enumerate(rule.get("to") or []):
@@ -73,7 +73,7 @@ def _exempts_paths(rule: Object) -> bool:
     return sources == {"requestPrincipals"} and all(value_at(entry, "operation.paths") for entry in rule["to"])
 
 
-def _source(source: Object, mesh: MeshObjects, at: Location) -> Iterator[Mistake]:
+def _source(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
     domains = {
         domain for c in mesh.settings for domain in (c.get("trustDomain", ""), *(c.get("trustDomainAliases") or []))
     }
@@ -81,29 +81,29 @@ def _source(source: Object, mesh: MeshObjects, at: Location) -> Iterator[Mistake
         location, match = at / "principals" / index, _PRINCIPAL.fullmatch(principal)
         if principal.startswith(("spiffe://", "system:serviceaccount:")) or not {"/", "*", "$"} & {*principal}:
             remedy = "write TRUST-DOMAIN/ns/NAMESPACE/sa/ACCOUNT, without spiffe://"
-            yield Mistake(NEVER_MATCHES, f"principal:{principal}", location, f"no caller is named {principal}", remedy)
+            yield NEVER_MATCHES.failed(f"principal:{principal}", location, f"no caller is named {principal}", remedy)
         if not match:
             continue
         namespaces = source.get("namespaces") or ["*"]
         if match[2] not in namespaces and "*" not in "".join(namespaces):
             message = f"{principal} never matches, because the source must also be in {', '.join(namespaces)}"
             remedy = "put the principals and the namespaces into separate sources"
-            yield Mistake(NEVER_MATCHES, f"other-namespace:{principal}", location, message, remedy)
+            yield NEVER_MATCHES.failed(f"other-namespace:{principal}", location, message, remedy)
         if match[1] not in {"cluster.local", *domains} and (mesh.settings or "'cluster.local/" in str(at.obj["spec"])):
             message = (
                 f"{principal} matches only if a cluster has the trust domain {match[1]}: a principal does not name "
                 "the caller's cluster, and by default every cluster has cluster.local"
             )
             remedy = "use the trust domain of the mesh; to tell clusters apart, give their callers different accounts"
-            yield Mistake(NEVER_MATCHES, f"trust-domain:{match[1]}", location, message, remedy, "warning")
+            yield NEVER_MATCHES.failed(f"trust-domain:{match[1]}", location, message, remedy, "warning")
 
 
-def _operation(operation: Object, action: str, at: Location) -> Iterator[Mistake]:
+def _operation(operation: Object, action: str, at: FieldPath) -> Iterator[Finding]:
     for key in ("methods", "notMethods"):
         for method in operation.get(key) or []:
             if method != method.upper():
                 message = f"methods are case-sensitive, so {method} matches no request"
-                yield Mistake(NEVER_MATCHES, f"method:{method}", at / key, message, f"write {method.upper()}")
+                yield NEVER_MATCHES.failed(f"method:{method}", at / key, message, f"write {method.upper()}")
     for key in ("paths", "notPaths"):
         paths = operation.get(key) or []
         prefixes = tuple(path[:-1] for path in paths if path.endswith("*") and "*" not in path[:-1])
@@ -113,17 +113,15 @@ def _operation(operation: Object, action: str, at: Location) -> Iterator[Mistake
                 continue
             if "*" in path[1:-1] and "{*" not in path:
                 message = f"* is a wildcard only at the start or the end, so {shown} matches only a literal *"
-                yield Mistake(
-                    NEVER_MATCHES, f"path:{shown}", at / key, message, "write {*} for a segment, {**} for many"
-                )
+                yield NEVER_MATCHES.failed(f"path:{shown}", at / key, message, "write {*} for a segment, {**} for many")
             elif not path.startswith(("/", "*", "$", "{")):
-                yield Mistake(NEVER_MATCHES, f"path:{shown}", at / key, f"no path is {shown}", "start it with /")
+                yield NEVER_MATCHES.failed(f"path:{shown}", at / key, f"no path is {shown}", "start it with /")
     if action == "DENY" and operation and operation.keys() <= _HTTP_FIELDS:
         message = "a DENY rule with only HTTP fields denies every connection to a port that is not HTTP"
-        yield Mistake(IGNORED, "denies-tcp", at, message, "add the HTTP ports to the operation", "note")
+        yield IGNORED.failed("denies-tcp", at, message, "add the HTTP ports to the operation", "note")
 
 
-def request_authentication(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def request_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
     mesh, namespace, selector = mesh_of(scope), namespace_of(obj), selector_of(obj)
     yield from _selects_nothing(obj, mesh)
     for policy in filter(is_enforced, scope.anywhere(SECURITY, "AuthorizationPolicy")):
@@ -140,31 +138,31 @@ def request_authentication(obj: Object, scope: Scope) -> Iterator[Mistake]:
             "pods, or create such a policy"
         )
         severity: Severity = "error" if mesh.is_cluster else "warning"
-        yield Mistake(OPEN_ACCESS, "token-not-required", Location(obj, ("spec", "jwtRules")), message, remedy, severity)
+        yield OPEN_ACCESS.failed("token-not-required", FieldPath(obj, ("spec", "jwtRules")), message, remedy, severity)
 
 
-def peer_authentication(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def peer_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
     yield from _selects_nothing(obj, mesh_of(scope))
     if selector_of(obj):
         return
-    at = Location(obj, ("spec",))
+    at = FieldPath(obj, ("spec",))
     if spec_of(obj).get("portLevelMtls"):
-        yield Mistake(REFUSED, "ports-without-selector", at / "portLevelMtls", "it needs a selector", "add a selector")
+        yield REFUSED.failed("ports-without-selector", at / "portLevelMtls", "it needs a selector", "add a selector")
     mode = value_at(obj, "spec.mtls.mode")
     for other in scope.by_name(SECURITY, "PeerAuthentication", namespace_of(obj)).values():
         if not selector_of(other) and value_at(other, "spec.mtls.mode") != mode:
             message = (
                 f"PeerAuthentication {name_of(other)} sets another mode for the namespace; only the oldest applies"
             )
-            yield Mistake(IGNORED, "competing-policies", at, message, "keep one policy without a selector", "warning")
+            yield IGNORED.failed("competing-policies", at, message, "keep one policy without a selector", "warning")
 
 
-def _selects_nothing(obj: Object, mesh: MeshObjects) -> Iterator[Mistake]:
+def _selects_nothing(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
     """Gateways are usually installed separately, and policies in the root namespace select pods everywhere."""
     selector, namespace = selector_of(obj), namespace_of(obj)
     if mesh.is_cluster or not selector or namespace in mesh.root_namespaces or "istio" in "".join(selector):
         return
     if (pods := mesh.pods[namespace]) and not any(selector.items() <= pod.labels.items() for pod in pods):
         message = f"it selects no pod of {namespace} in the manifests, so it may protect nothing"
-        at = Location(obj, ("spec", "selector"))
-        yield Mistake(OPEN_ACCESS, "selects-no-pod", at, message, "use the labels of the pod template")
+        at = FieldPath(obj, ("spec", "selector"))
+        yield OPEN_ACCESS.failed("selects-no-pod", at, message, "use the labels of the pod template")

@@ -6,7 +6,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.resource_checks import selected_namespaces
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.istio.lint_rules import ISTIO_RULES
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 
@@ -56,12 +56,12 @@ def selected(objects: Iterable[Object], request: Any) -> list[Object]:
     return [obj for obj in objects if not namespaces or namespace_of(obj) in namespaces]
 
 
-def is_error(mistake: Mistake) -> bool:
-    return mistake.effective_severity == "error"
+def is_error(mistake: Finding) -> bool:
+    return severity_of(mistake) == "error"
 
 
 def judge_kinds(
-    scope: ClusterScope, judge: Judge, request: Any, kinds: Sequence[str], counts: Callable[[Mistake], bool] = is_error
+    scope: ClusterScope, judge: Judge, request: Any, kinds: Sequence[str], counts: Callable[[Finding], bool] = is_error
 ) -> None:
     rules = {kind: (group, rule) for (group, kind), rule in ISTIO_RULES.objects.items() if kind in kinds}
     objects = selected((obj for kind, (group, _) in rules.items() for obj in scope.objects(group, kind)), request)
@@ -70,9 +70,9 @@ def judge_kinds(
         try:
             mistakes = {mistake.code: mistake for mistake in rules[obj["kind"]][1](obj, scope) if counts(mistake)}
         except (AttributeError, LookupError, TypeError, ValueError):  # the CRDs of old releases require few fields
-            judge.unsure(subject(obj), "a field is missing or has an unexpected type")
+            judge.unsure(obj, "a field is missing or has an unexpected type")
             continue
         for code, mistake in mistakes.items():
-            judge.bad(subject(obj), seen=mistake.message, remedy=mistake.remedy, code=code, namespace=namespace_of(obj))
+            judge.bad(obj, seen=mistake.seen, remedy=mistake.remedy, code=code, namespace=namespace_of(obj))
         if not mistakes:
-            judge.ok(subject(obj), "no rule found an error")
+            judge.ok(obj, "no rule found an error")

@@ -6,7 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NO_DESTINATION,
     NO_FAILOVER,
@@ -20,6 +21,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -28,9 +30,9 @@ STUB_DOMAIN = re.compile(r".+\.svc\..+\.global")
 """The name of a Service in another cluster, which only a DNS server with a custom zone resolves."""
 
 
-def destination_rule(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def destination_rule(obj: Object, scope: Scope) -> Iterator[Finding]:
     """A subset inherits the settings that it lacks, but the settings of a port inherit nothing."""
-    spec, at = spec_of(obj), Location(obj, ("spec",))
+    spec, at = spec_of(obj), FieldPath(obj, ("spec",))
     common = spec.get("trafficPolicy") or {}
     # Istio merges the subsets of the rules for one host, and uses the top-level policy of only one rule.
     rules = mesh_of(scope).destination_rules(full_host(spec["host"], namespace_of(obj)))
@@ -51,15 +53,15 @@ def _detects(policy: Object) -> bool:
 
 
 def _with_ports(
-    policy: Object, at: Location, *, is_covered: bool, are_ports_covered: bool = False
-) -> Iterator[Mistake]:
+    policy: Object, at: FieldPath, *, is_covered: bool, are_ports_covered: bool = False
+) -> Iterator[Finding]:
     """A policy is covered if it is merged with one that has outlier detection."""
     for index, port in enumerate(policy.get("portLevelSettings") or []):
         yield from _policy(port, at / "portLevelSettings" / index, has_detection=are_ports_covered or _detects(port))
     yield from _policy(policy, at, has_detection=is_covered or _detects(policy))
 
 
-def _policy(policy: Object, at: Location, *, has_detection: bool) -> Iterator[Mistake]:
+def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[Finding]:
     locality, detection = value_at(policy, LOCALITY) or {}, policy.get("outlierDetection") or {}
     location = at / "loadBalancer" / "localityLbSetting"
     yield from locality_setting(locality, location)
@@ -67,78 +69,78 @@ def _policy(policy: Object, at: Location, *, has_detection: bool) -> Iterator[Mi
     fails_over = locality.get("failover") or locality.get("failoverPriority")
     if locality.get("enabled") is False:
         if fails_over:
-            yield Mistake(
-                NO_FAILOVER, "disabled", location / "enabled", "the failover is disabled", "enable it", "warning"
+            yield NO_FAILOVER.failed(
+                "disabled", location / "enabled", "the failover is disabled", "enable it", "warning"
             )
     elif locality and not has_detection:
         remedy = "add outlierDetection, for example with consecutive5xxErrors: 5 and maxEjectionPercent: 100"
         if locality.get("distribute"):
             message = "without outlierDetection, a locality whose endpoints return errors keeps its share of requests"
-            yield Mistake(NO_FAILOVER, "distribute-without-detection", location, message, remedy, "warning")
+            yield NO_FAILOVER.failed("distribute-without-detection", location, message, remedy, "warning")
         else:
             message = "without outlierDetection, Istio neither prefers the caller's locality nor fails over from it"
-            yield Mistake(NO_FAILOVER, "no-outlier-detection", location, message, remedy)
+            yield NO_FAILOVER.failed("no-outlier-detection", location, message, remedy)
     elif fails_over:
         if (percent := detection.get("maxEjectionPercent", 100)) < 100:
             message = (
                 f"at most {percent} % of all endpoints are ejected, so a larger failed locality keeps some traffic"
             )
             field = at / "outlierDetection" / "maxEjectionPercent"
-            yield Mistake(NO_FAILOVER, "ejection-limit", field, message, "set it to 100", "warning")
+            yield NO_FAILOVER.failed("ejection-limit", field, message, "set it to 100", "warning")
         if percent := detection.get("minHealthPercent"):
             message = f"when fewer than {percent} % of the endpoints are healthy, failed ones get requests again"
             field = at / "outlierDetection" / "minHealthPercent"
-            yield Mistake(NO_FAILOVER, "panic-threshold", field, message, "set it to 0", "note")
+            yield NO_FAILOVER.failed("panic-threshold", field, message, "set it to 0", "note")
 
 
-def locality_setting(locality: Object, at: Location) -> Iterator[Mistake]:
+def locality_setting(locality: Object, at: FieldPath) -> Iterator[Finding]:
     if locality.get("distribute") and locality.get("failover"):
         message = "distribute and failover exclude each other; Istio refuses the object, so no failover happens"
-        yield Mistake(REFUSED, "distribute-and-failover", at / "failover", message, "keep only one of them")
+        yield REFUSED.failed("distribute-and-failover", at / "failover", message, "keep only one of them")
     for index, entry in enumerate(locality.get("distribute") or []):
         if (total := sum((entry.get("to") or {}).values())) != 100:
             message = f"the weights from {entry.get('from')} add up to {total}"
-            yield Mistake(REFUSED, "locality-weights", at / "distribute" / index, message, "let them add up to 100")
+            yield REFUSED.failed("locality-weights", at / "distribute" / index, message, "let them add up to 100")
     for index, entry in enumerate(locality.get("failover") or []):
         source, target = entry.get("from", ""), entry.get("to", "")
         if source == target or {"/", "*"} & {*source, *target}:
             message = f"failover takes two different regions, without zones or wildcards, not {source} and {target}"
             remedy = "name only regions; Istio tries the other zones of the caller's region first by itself"
-            yield Mistake(REFUSED, "failover-not-regions", at / "failover" / index, message, remedy)
+            yield REFUSED.failed("failover-not-regions", at / "failover" / index, message, remedy)
 
 
-def _detection(detection: Object, at: Location) -> Iterator[Mistake]:
+def _detection(detection: Object, at: FieldPath) -> Iterator[Finding]:
     if "consecutiveErrors" in detection:
         message, remedy = "consecutiveErrors is deprecated and has no effect", "use consecutive5xxErrors"
-        yield Mistake(IGNORED, "consecutive-errors", at / "consecutiveErrors", message, remedy, "warning")
+        yield IGNORED.failed("consecutive-errors", at / "consecutiveErrors", message, remedy, "warning")
     if 0 < detection.get("consecutive5xxErrors", 0) <= detection.get("consecutiveGatewayErrors", 0):
         message = "consecutiveGatewayErrors has no effect, because gateway errors also count as 5xx errors"
         remedy = "set it lower than consecutive5xxErrors, or remove it"
-        yield Mistake(IGNORED, "gateway-errors", at / "consecutiveGatewayErrors", message, remedy, "note")
+        yield IGNORED.failed("gateway-errors", at / "consecutiveGatewayErrors", message, remedy, "note")
 
 
-def service_entry(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = spec_of(obj), Location(obj, ("spec",))
+def service_entry(obj: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = spec_of(obj), FieldPath(obj, ("spec",))
     endpoints, resolution = spec.get("endpoints") or [], spec.get("resolution", "NONE")
     for index, host in enumerate(spec.get("hosts") or []):
         service = mesh_of(scope).services.get(host)
         if service and namespace_of(service) == namespace_of(obj) and resolution.startswith("DNS"):
             message = f"a Service has the same host {host} and takes precedence, so Istio ignores these endpoints"
             remedy = "remove the ServiceEntry and join the clusters with remote secrets, or give it another host"
-            yield Mistake(IGNORED, f"host-of-service:{host}", at / "hosts" / index, message, remedy, "warning")
+            yield IGNORED.failed(f"host-of-service:{host}", at / "hosts" / index, message, remedy, "warning")
         if "*" in host and resolution in {"DNS", "DNS_ROUND_ROBIN"} and not (endpoints or "workloadSelector" in spec):
             message = f"the resolution {resolution} cannot look up the wildcard {host}"
-            yield Mistake(REFUSED, "wildcard-dns", at / "hosts" / index, message, "set resolution: NONE")
+            yield REFUSED.failed("wildcard-dns", at / "hosts" / index, message, "set resolution: NONE")
     if endpoints and resolution == "NONE":
         message = "it has endpoints, but its resolution is NONE"
-        yield Mistake(REFUSED, "endpoints-unresolved", at / "endpoints", message, "set resolution to STATIC or DNS")
+        yield REFUSED.failed("endpoints-unresolved", at / "endpoints", message, "set resolution to STATIC or DNS")
     names = {port.get("name") for port in spec.get("ports") or []}
     for index, endpoint in enumerate(endpoints):
         if unknown := sorted((endpoint.get("ports") or {}).keys() - names):
             message, remedy = f"spec.ports has no port named {unknown[0]}", "use the names of spec.ports"
-            yield Mistake(REFUSED, "endpoint-port", at / "endpoints" / index / "ports", message, remedy)
+            yield REFUSED.failed("endpoint-port", at / "endpoints" / index / "ports", message, remedy)
         if STUB_DOMAIN.fullmatch(address := endpoint.get("address", "")):
             message = f"neither Kubernetes nor Istio resolves {address}; it needs a DNS zone of your own"
             remedy = "use the address of the other cluster's gateway, or join the clusters with remote secrets"
             field = at / "endpoints" / index / "address"
-            yield Mistake(NO_DESTINATION, "unresolvable-address", field, message, remedy, "warning")
+            yield NO_DESTINATION.failed("unresolvable-address", field, message, remedy, "warning")

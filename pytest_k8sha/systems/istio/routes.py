@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import durations
-from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,
@@ -23,6 +24,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object
@@ -33,8 +35,8 @@ _ADDED_LABELS = ("istio.io/", "kubernetes.io/", "-hash")
 """Parts of the labels that an endpoint gets from Istio, its node or its controller."""
 
 
-def virtual_service(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    mesh, at = mesh_of(scope), Location(obj, ("spec",))
+def virtual_service(obj: Object, scope: Scope) -> Iterator[Finding]:
+    mesh, at = mesh_of(scope), FieldPath(obj, ("spec",))
     yield from _bindings(obj, mesh)
     for protocol in ("http", "tls", "tcp"):
         routes = spec_of(obj).get(protocol) or []
@@ -44,8 +46,8 @@ def virtual_service(obj: Object, scope: Scope) -> Iterator[Mistake]:
             yield from _http_options(route, at / protocol / index) if protocol == "http" else ()
 
 
-def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Mistake]:
-    namespace, at = namespace_of(obj), Location(obj, ("spec",))
+def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
+    namespace, at = namespace_of(obj), FieldPath(obj, ("spec",))
     hosts = [full_host(host, namespace) for host in spec_of(obj).get("hosts") or []]
     references = spec_of(obj).get("gateways") or []
     for index, reference in enumerate(references):
@@ -63,26 +65,26 @@ def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Mistake]:
             ):
                 message = f"Gateway {home}/{name} serves none of its hosts, only {', '.join(sorted({*served}))}"
                 remedy = "add the host to a server of the Gateway"
-                yield Mistake(NEVER_MATCHES, f"host-not-served:{name}", at / "gateways" / index, message, remedy)
+                yield NEVER_MATCHES.failed(f"host-not-served:{name}", at / "gateways" / index, message, remedy)
         elif mesh.is_cluster:
             message, remedy = f"Gateway {home}/{name} does not exist", "create it, or refer to it as NAMESPACE/NAME"
-            yield Mistake(NEVER_MATCHES, f"no-gateway:{name}", at / "gateways" / index, message, remedy)
+            yield NEVER_MATCHES.failed(f"no-gateway:{name}", at / "gateways" / index, message, remedy)
     for host in hosts if not references else ():
         if not (
             ".svc" in host or "*" in host or "$" in host or any(overlap(host, other) for other in mesh.entry_hosts)
         ):
             message = f"it names no gateway, so it does not apply to requests for {host} from outside the mesh"
             remedy = "list the Gateway under gateways; for callers inside the mesh, declare the host in a ServiceEntry"
-            yield Mistake(NEVER_MATCHES, f"mesh-only:{host}", at / "hosts", message, remedy, "warning")
+            yield NEVER_MATCHES.failed(f"mesh-only:{host}", at / "hosts", message, remedy, "warning")
 
 
-def _shadowed(route: Object, earlier: list[Object], at: Location) -> Iterator[Mistake]:
+def _shadowed(route: Object, earlier: list[Object], at: FieldPath) -> Iterator[Finding]:
     """A request that no route of a delegate matches goes on to the next route."""
     matches = [match for other in earlier if "delegate" not in other for match in other.get("match") or [{}]]
     if all(any(_covers(wider, match) for wider in matches) for match in route.get("match") or [{}]):
         message = "this route is never used, because earlier routes match all of its requests"
         code, remedy = f"route-shadowed:{at.path[-1]}", "put the more specific route first, or remove this one"
-        yield Mistake(NEVER_MATCHES, code, at, message, remedy, None if route.get("match") else "warning")
+        yield NEVER_MATCHES.failed(code, at, message, remedy, None if route.get("match") else "warning")
 
 
 def _covers(wider: Object, match: Object) -> bool:
@@ -104,14 +106,14 @@ def _covers(wider: Object, match: Object) -> bool:
     return True
 
 
-def _destinations(route: Object, mesh: MeshObjects, at: Location) -> Iterator[Mistake]:
+def _destinations(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
     targets = route.get("route") or []
     total = sum(target.get("weight", 0) for target in targets)
     if targets[1:] and not total:
-        yield Mistake(REFUSED, "no-weight", at / "route", "none of its destinations has a weight", "give each a weight")
+        yield REFUSED.failed("no-weight", at / "route", "none of its destinations has a weight", "give each a weight")
     elif targets[1:] and total != 100:
         message = f"its weights add up to {total}, so they are not percentages: each gets its weight out of {total}"
-        yield Mistake(IGNORED, "weights-not-100", at / "route", message, "let the weights add up to 100", "warning")
+        yield IGNORED.failed("weights-not-100", at / "route", message, "let the weights add up to 100", "warning")
     for index, target in enumerate(targets):
         if target.get("weight") or not targets[1:]:
             share = f"{100 * target['weight'] / total:.3g} % of the" if targets[1:] else "the"
@@ -123,25 +125,25 @@ def _destinations(route: Object, mesh: MeshObjects, at: Location) -> Iterator[Mi
         if not _is_read_only(route):
             message = "it mirrors requests of every method, so a write is executed twice if both sides share data"
             remedy = "give the mirror its own data, or mirror only a route that matches the method GET"
-            yield Mistake(TEST_TRAFFIC, "writes-mirrored", location, message, remedy, "note")
+            yield TEST_TRAFFIC.failed("writes-mirrored", location, message, remedy, "note")
 
 
-def _destination(destination: Object, mesh: MeshObjects, at: Location, effect: str) -> Iterator[Mistake]:
+def _destination(destination: Object, mesh: MeshObjects, at: FieldPath, effect: str) -> Iterator[Finding]:
     written, subset = destination["host"], destination.get("subset")
     host = full_host(written, namespace_of(at.obj))
     service, is_entry = mesh.services.get(host), any(overlap(host, other) for other in mesh.entry_hosts)
     if not (service or is_entry):
         if (completed := f"{written.removesuffix('.svc')}.svc.cluster.local") in mesh.services:
             message = f"Istio does not complete a host with a dot, so {written} is unknown and {effect}"
-            yield Mistake(NO_DESTINATION, f"no-host:{written}", at / "host", message, f"write {completed}")
+            yield NO_DESTINATION.failed(f"no-host:{written}", at / "host", message, f"write {completed}")
         elif mesh.has_all_pods and ".svc." in host and ".clusterset." not in written:
             message = f"no Service or ServiceEntry has the host {written}, so {effect}"
-            yield Mistake(NO_DESTINATION, f"no-host:{written}", at / "host", message, "correct the host")
+            yield NO_DESTINATION.failed(f"no-host:{written}", at / "host", message, "correct the host")
     ports = [port["port"] for port in spec_of(service or {}).get("ports") or []]
     if ports and (number := value_at(destination, "port.number")) and number not in ports and not is_entry:
         message = f"Service {written} has no port {number}, so {effect}"
         remedy = f"use a port of the Service, not of its pods: {', '.join(map(str, ports))}"
-        yield Mistake(NO_DESTINATION, f"no-port:{written}:{number}", at / "port", message, remedy)
+        yield NO_DESTINATION.failed(f"no-port:{written}:{number}", at / "port", message, remedy)
     if not subset:
         return
     rules = mesh.destination_rules(host)
@@ -156,7 +158,7 @@ def _destination(destination: Object, mesh: MeshObjects, at: Location, effect: s
         message += f", so {effect}" if is_proved else f"; without one, {effect}"
         remedy = "define the subset in the host's DestinationRule before you route to it"
         severity: Severity = "error" if is_proved else "warning"
-        yield Mistake(NO_DESTINATION, f"no-subset:{written}:{subset}", at / "subset", message, remedy, severity)
+        yield NO_DESTINATION.failed(f"no-subset:{written}:{subset}", at / "subset", message, remedy, severity)
     elif service and len(subsets) == 1:
         yield from _empty_subset(subsets[0], service, mesh, at / "subset", effect)
 
@@ -170,7 +172,7 @@ def _is_defined_elsewhere(host: str, subset: str, mesh: MeshObjects) -> bool:
     )
 
 
-def _empty_subset(subset: Object, service: Object, mesh: MeshObjects, at: Location, effect: str) -> Iterator[Mistake]:
+def _empty_subset(subset: Object, service: Object, mesh: MeshObjects, at: FieldPath, effect: str) -> Iterator[Finding]:
     """Another value of a label may be in other manifests or clusters. A label that no pod has is a mistake."""
     labels = {k: v for k, v in (subset.get("labels") or {}).items() if not any(part in k for part in _ADDED_LABELS)}
     pods = [pod.labels for pod in mesh.pods[namespace_of(service)] if pod.is_selected_by(service)]
@@ -182,24 +184,24 @@ def _empty_subset(subset: Object, service: Object, mesh: MeshObjects, at: Locati
     message += f", so {effect}" if is_proved else f" here; unless such pods run elsewhere, {effect}"
     remedy = "add the labels to the pod template; to select a cluster, use the label topology.istio.io/cluster"
     code = f"empty-subset:{name_of(service)}:{subset['name']}"
-    yield Mistake(NO_DESTINATION, code, at, message, remedy, None if is_proved else "warning")
+    yield NO_DESTINATION.failed(code, at, message, remedy, None if is_proved else "warning")
 
 
-def _http_options(route: Object, at: Location) -> Iterator[Mistake]:
+def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
     actions = [key for key in ("route", "redirect", "directResponse", "delegate") if route.get(key)]
     if len(actions) != 1:
         message = f"the route has {' and '.join(actions) or 'no action'}"
-        yield Mistake(REFUSED, "route-action", at, message, "set one of route, redirect, directResponse and delegate")
+        yield REFUSED.failed("route-action", at, message, "set one of route, redirect, directResponse and delegate")
     fault = route.get("fault") or {}
     if fault and not all(_SELECTS_CALLERS & match.keys() for match in route.get("match") or [{}]):
         for kind, verb in (("abort", "aborts"), ("delay", "delays")):
             if percent := value_at(fault, f"{kind}.percentage.value") or value_at(fault, f"{kind}.percent"):
                 message = f"fault injection {verb} {percent} % of the requests of every caller"
                 remedy = "remove the fault, or move it to a route that matches a test header"
-                yield Mistake(TEST_TRAFFIC, f"fault-injection:{kind}", at / "fault" / kind, message, remedy)
+                yield TEST_TRAFFIC.failed(f"fault-injection:{kind}", at / "fault" / kind, message, remedy)
     if fault and (route.get("retries") or route.get("timeout")):
         message = "retries and the timeout do not apply to a fault that the same route injects, so it cannot test them"
-        yield Mistake(IGNORED, "fault-with-retries", at / "fault", message, "inject the fault at the server", "warning")
+        yield IGNORED.failed("fault-with-retries", at / "fault", message, "inject the fault at the server", "warning")
     if (
         value_at(route, "retries.attempts")
         and "5xx" in str(value_at(route, "retries.retryOn"))
@@ -207,25 +209,25 @@ def _http_options(route: Object, at: Location) -> Iterator[Mistake]:
     ):
         message = "it retries requests of every method after a 5xx or a timeout, so a write may be executed twice"
         remedy = "unless all writes are idempotent, retry on 5xx only in a route that matches the method GET"
-        yield Mistake(TEST_TRAFFIC, "writes-retried", at / "retries", message, remedy, "note")
+        yield TEST_TRAFFIC.failed("writes-retried", at / "retries", message, remedy, "note")
     timeout, per_try = (durations.seconds(str(value_at(route, key))) for key in ("timeout", "retries.perTryTimeout"))
     if timeout and per_try and per_try >= timeout and value_at(route, "retries.attempts"):
         message = "perTryTimeout is not shorter than the timeout, so a request that times out is never retried"
-        yield Mistake(IGNORED, "no-time-to-retry", at / "retries", message, "shorten perTryTimeout", "warning")
+        yield IGNORED.failed("no-time-to-retry", at / "retries", message, "shorten perTryTimeout", "warning")
 
 
-def gateway(obj: Object, _: Scope) -> Iterator[Mistake]:
+def gateway(obj: Object, _: Scope) -> Iterator[Finding]:
     for index, server in enumerate(spec_of(obj).get("servers") or []):
-        at, tls = Location(obj, ("spec", "servers", index)), server.get("tls") or {}
+        at, tls = FieldPath(obj, ("spec", "servers", index)), server.get("tls") or {}
         protocol, mode = server["port"]["protocol"].upper(), tls.get("mode")
         has_certificate = tls.keys() & {"credentialName", "credentialNames", "serverCertificate", "tlsCertificates"}
         if protocol in {"HTTPS", "TLS"} and server.get("tls") is None:
-            yield Mistake(REFUSED, "no-tls", at, f"the {protocol} server has no tls settings", "set tls.mode")
+            yield REFUSED.failed("no-tls", at, f"the {protocol} server has no tls settings", "set tls.mode")
         elif mode in {"SIMPLE", "MUTUAL"} and protocol in {"HTTP", "HTTP2", "GRPC"}:
-            yield Mistake(REFUSED, "tls-on-http", at / "tls", f"the {protocol} server has TLS", "set protocol: HTTPS")
+            yield REFUSED.failed("tls-on-http", at / "tls", f"the {protocol} server has TLS", "set protocol: HTTPS")
         elif mode in {"SIMPLE", "MUTUAL"} and not has_certificate:
             message = f"the mode {mode} needs a certificate"
-            yield Mistake(REFUSED, "no-certificate", at / "tls", message, "set credentialName")
+            yield REFUSED.failed("no-certificate", at / "tls", message, "set credentialName")
 
 
 def _is_read_only(route: Object) -> bool:

@@ -8,7 +8,6 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kamaji import GROUP
@@ -25,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 STATE = "status.kubernetesResources.version.status"
 
 
-def _status(control_plane: Object, scope: Scope) -> Iterator[Mistake]:
+def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     replicas, location = value_at(control_plane, REPLICAS), at(control_plane, "status")
     if replicas == 0:
         raise NotEvaluated("it is scaled to zero")
@@ -40,12 +40,12 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Mistake]:
     ready = value_at(control_plane, "status.kubernetesResources.deployment.readyReplicas") or 0
     if state != "Ready" or ready < (replicas or 2):
         message = f"its status is {state}, and {ready} of {replicas or 2} replicas are ready"
-        yield Mistake(UNUSABLE, "not-ready", location, message, "read the logs of its pods and of Kamaji")
+        yield UNUSABLE.failed("not-ready", location, message, "read the logs of its pods and of Kamaji")
     name = store_of(control_plane)
     store = find_store(scope, name)
     if name and (store is None or value_at(store, "status.ready") is False):
         message = f"its DataStore {name} {'is not ready' if store else 'does not exist'}"
-        yield Mistake(UNUSABLE, "not-ready:DataStore", location, message, "restore the DataStore and its Secrets")
+        yield UNUSABLE.failed("not-ready:DataStore", location, message, "restore the DataStore and its Secrets")
 
 
 @check(

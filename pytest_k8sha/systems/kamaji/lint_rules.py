@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kamaji import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
@@ -38,44 +38,44 @@ def _schema_of(control_plane: Object) -> str | None:
     return schema or value_at(control_plane, "spec.dataStoreSchema")
 
 
-def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Mistake]:
+def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     store, schema = store_of(control_plane), _schema_of(control_plane)
     neighbours = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane and store_of(obj) == store]
     if twin := next((obj for obj in neighbours if schema and _schema_of(obj) == schema), None):
         message = f"TenantControlPlane {name_of(twin)} has the same DataStore and schema, so both serve the same data"
         remedy = "create each control plane with its own dataStoreSchema, or without the field"
-        yield Mistake(NOT_CONFINED, "shared-schema", at(control_plane, "spec.dataStoreSchema"), message, remedy)
+        yield NOT_CONFINED.failed("shared-schema", at(control_plane, "spec.dataStoreSchema"), message, remedy)
     if neighbours and value_at(find_store(scope, store), "spec.driver") == "NATS":
         message = f"it shares the NATS DataStore {store} with {name_of(neighbours[0])}, and NATS serves only one tenant"
-        yield Mistake(UNUSABLE, "shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore")
+        yield UNUSABLE.failed("shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore")
 
 
-def _authorization(control_plane: Object, _: Scope) -> Iterator[Mistake]:
+def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     path = "spec.controlPlane.deployment.extraArgs.apiServer"
     if any(
         re.match(r"--authorization-mode=.*AlwaysAllow", argument) for argument in value_at(control_plane, path) or []
     ):
         message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
         remedy = "bind the users to roles, then remove the argument"
-        yield Mistake(NOT_CONFINED, "always-allow", at(control_plane, path), message, remedy)
+        yield NOT_CONFINED.failed("always-allow", at(control_plane, path), message, remedy)
 
 
-def _store_credentials(store: Object, _: Scope) -> Iterator[Mistake]:
+def _store_credentials(store: Object, _: Scope) -> Iterator[Finding]:
     keys = ("basicAuth.password", "tlsConfig.certificateAuthority.privateKey", "tlsConfig.clientCertificate.privateKey")
     for path in (f"spec.{key}.content" for key in keys):
         if value_at(store, path):
             message = f"{path} gives every reader of the DataStore the data of all its tenants"
             remedy = "move the value to a Secret, and name it in secretReference"
-            yield Mistake(NOT_CONFINED, f"inline-credential:{path}", at(store, path), message, remedy)
+            yield NOT_CONFINED.failed(f"inline-credential:{path}", at(store, path), message, remedy)
 
 
-def _redundancy(control_plane: Object, _: Scope) -> Iterator[Mistake]:
+def _redundancy(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if value_at(control_plane, REPLICAS) == 1:
         message, remedy = "its control plane has 1 replica", f"set {REPLICAS}: 2"
-        yield Mistake(FRAGILE, "one-replica", at(control_plane, REPLICAS), message, remedy)
+        yield FRAGILE.failed("one-replica", at(control_plane, REPLICAS), message, remedy)
 
 
-def _network(control_plane: Object, _: Scope) -> Iterator[Mistake]:
+def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
     profile, location = value_at(control_plane, "spec.networkProfile") or {}, at(control_plane, "spec.networkProfile")
     pods = profile.get("podCidrs") or [profile.get("podCidr") or "10.244.0.0/16"]
     services = profile.get("serviceCidrs") or [profile.get("serviceCidr") or "10.96.0.0/16"]
@@ -84,19 +84,19 @@ def _network(control_plane: Object, _: Scope) -> Iterator[Mistake]:
         if not any(ip_address(address) in ip_network(cidr, strict=False) for cidr in services):
             message = f"the DNS address {address} is not in the Service range {', '.join(services)}"
             remedy = "write an address of that range, or remove dnsServiceIPs"
-            yield Mistake(UNUSABLE, "dns-outside-range", location / "dnsServiceIPs", message, remedy)
+            yield UNUSABLE.failed("dns-outside-range", location / "dnsServiceIPs", message, remedy)
 
 
-def _store(store: Object, _: Scope) -> Iterator[Mistake]:
+def _store(store: Object, _: Scope) -> Iterator[Finding]:
     if not all(
         re.fullmatch(r"(\[[^]]+]|[^:/]+):\d+", endpoint) for endpoint in value_at(store, "spec.endpoints") or []
     ):
         message, remedy = "an endpoint is not HOST:PORT", "write each endpoint with a port and without a scheme"
-        yield Mistake(UNUSABLE, "invalid-endpoint", at(store, "spec.endpoints"), message, remedy)
+        yield UNUSABLE.failed("invalid-endpoint", at(store, "spec.endpoints"), message, remedy)
     key = "spec.tlsConfig.certificateAuthority.privateKey"
     if value_at(store, "spec.driver") == "etcd" and not value_at(store, key):
         message = "Kamaji needs the key of etcd's certificate authority to issue a certificate for each tenant"
-        yield Mistake(UNUSABLE, "no-authority-key", at(store, key), message, f"set {key}.secretReference")
+        yield UNUSABLE.failed("no-authority-key", at(store, key), message, f"set {key}.secretReference")
 
 
 ISOLATION: ObjectRules = {CONTROL_PLANE: [_shared_data, _authorization], DATA_STORE: [_store_credentials]}

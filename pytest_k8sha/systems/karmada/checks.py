@@ -8,7 +8,6 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, scope_of, unmet
@@ -147,7 +146,7 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
         uncovered = [n for n in names if not any(_taints_when_lost(spec, n, members.get(n)) for spec in evicting)]
         if evicting and uncovered:
             reason = f"no ClusterTaintPolicy with a NoExecute taint is known to apply when {uncovered[0]} is lost"
-            judge.unsure(display_name(policy), f"{reason}; check targetClusters and addOnConditions")
+            judge.unsure(policy, f"{reason}; check targetClusters and addOnConditions")
             continue
         effective = [
             spec
@@ -159,14 +158,14 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
         if evicting and staying:
             reason = f"it tolerates the loss of {staying[0]} without a time limit"
             if value_at(policy, "spec.failover.cluster") is None:
-                judge.skip(display_name(policy), f"{reason}, and does not set spec.failover.cluster")
+                judge.skip(policy, f"{reason}, and does not set spec.failover.cluster")
             else:
                 remedy = "if its workloads may move, set tolerationSeconds in spec.placement.clusterTolerations"
-                judge.bad(display_name(policy), seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace)
+                judge.bad(policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace)
             continue
         judge.that(
             bool(evicting),
-            display_name(policy),
+            policy,
             seen=f"{'a' if evicting else 'no'} ClusterTaintPolicy adds a NoExecute taint",
             remedy=REMEDY,
             code="no-eviction",

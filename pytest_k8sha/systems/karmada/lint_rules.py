@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -34,25 +35,25 @@ def is_divided(policy: Object) -> bool:
     return scheduling is not None and scheduling.get("replicaSchedulingType", "Divided") == "Divided"
 
 
-def propagation(policy: Object, _: Scope) -> Iterator[Mistake]:
-    at, names = Location(policy, ("spec", "placement")), named_clusters(policy)
+def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
+    at, names = FieldPath(policy, ("spec", "placement")), named_clusters(policy)
     for code, path, message, remedy in _rejected(policy):
-        yield Mistake(REJECTED, code, Location(policy, ("spec", *path)), f"the webhook rejects it: {message}", remedy)
+        yield REJECTED.failed(code, FieldPath(policy, ("spec", *path)), f"the webhook rejects it: {message}", remedy)
     constraints = value_at(policy, "spec.placement.spreadConstraints") or []
     needed = max((c.get("minGroups", 1) for c in constraints if not c.get("spreadByLabel")), default=1)
     if names is not None and len(names) < needed:
         message = f"it needs at least {needed} of the clusters, and its affinity allows {len(names)}"
-        yield Mistake(NOT_PLACED, "too-few-clusters", at, message, "name more clusters, or lower minGroups")
+        yield NOT_PLACED.failed("too-few-clusters", at, message, "name more clusters, or lower minGroups")
     elif names is not None and len(names) == needed and value_at(policy, "spec.failover"):
         message = f"it sets spec.failover, but needs every cluster that it allows: {', '.join(sorted(names))}"
-        yield Mistake(NO_FAILOVER, "no-spare-cluster", at, message, "add another cluster to clusterNames")
+        yield NO_FAILOVER.failed("no-spare-cluster", at, message, "add another cluster to clusterNames")
     for index, toleration in enumerate(value_at(policy, "spec.placement.clusterTolerations") or []):
         covers_all = toleration.get("operator") == "Exists" and not toleration.get("key")
         is_endless = toleration.get("effect", "NoExecute") == "NoExecute" and "tolerationSeconds" not in toleration
         if covers_all and is_endless and value_at(policy, "spec.failover.cluster") is not None:
             message = "it sets spec.failover.cluster, but tolerates every NoExecute taint without a time limit"
-            yield Mistake(
-                NO_FAILOVER, "tolerates-loss", at / "clusterTolerations" / index, message, "remove the toleration"
+            yield NO_FAILOVER.failed(
+                "tolerates-loss", at / "clusterTolerations" / index, message, "remove the toleration"
             )
     yield from _weights(policy, names, at / "replicaScheduling" / "weightPreference")
 
@@ -74,24 +75,24 @@ def _rejected(policy: Object) -> Iterator[tuple[str, tuple[str | int, ...], str,
         yield "groups-inverted", path, "maxGroups is below minGroups", "raise maxGroups, or lower minGroups"
 
 
-def _weights(policy: Object, names: set[str] | None, at: Location) -> Iterator[Mistake]:
+def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[Finding]:
     scheduling = value_at(policy, "spec.placement.replicaScheduling") or {}
     weights = value_at(scheduling, "weightPreference.staticWeightList") or []
     if weights and (not is_divided(policy) or scheduling.get("replicaDivisionPreference") == "Aggregated"):
         mode = "Aggregated" if is_divided(policy) else "Duplicated"
         remedy = "set replicaSchedulingType: Divided and replicaDivisionPreference: Weighted, or remove the weights"
-        yield Mistake(
-            BAD_DIVISION, "weights-ignored", at, f"Karmada ignores the weights of a {mode} placement", remedy, "warning"
+        yield BAD_DIVISION.failed(
+            "weights-ignored", at, f"Karmada ignores the weights of a {mode} placement", remedy, "warning"
         )
     elif weights and value_at(scheduling, "weightPreference.dynamicWeight"):
         message = "Karmada ignores staticWeightList, because dynamicWeight is set"
-        yield Mistake(BAD_DIVISION, "weights-ignored", at, message, "remove one of them", "warning")
+        yield BAD_DIVISION.failed("weights-ignored", at, message, "remove one of them", "warning")
     elif names is not None:
         weighted = {name for weight in weights for name in value_at(weight, "targetCluster.clusterNames") or []}
         if stray := ", ".join(sorted(weighted - names)):
             message = f"it has a weight for {stray}, which its affinity does not select"
             remedy = "add the cluster to the affinity, or correct its name"
-            yield Mistake(BAD_DIVISION, "weight-not-placed", at, message, remedy, "warning")
+            yield BAD_DIVISION.failed("weight-not-placed", at, message, remedy, "warning")
 
 
 def _propagated_by(override: Object, scope: Scope) -> list[Object]:
@@ -106,11 +107,11 @@ def _propagated_by(override: Object, scope: Scope) -> list[Object]:
     return [policy for policy in policies if objects <= selected(policy)] if is_exact else []
 
 
-def override(policy: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = policy["spec"], Location(policy, ("spec", "overrideRules"))
+def override(policy: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = policy["spec"], FieldPath(policy, ("spec", "overrideRules"))
     if spec.get("overrideRules") and (spec.get("targetCluster") or spec.get("overriders")):
         message = "the webhook rejects it: it has overrideRules, and also targetCluster or overriders"
-        yield Mistake(REJECTED, "two-override-forms", at, message, "move them into an item of overrideRules")
+        yield REJECTED.failed("two-override-forms", at, message, "move them into an item of overrideRules")
     sources = _propagated_by(policy, scope)
     for index, rule in enumerate(spec.get("overrideRules") or [] if len(sources) == 1 else []):
         source, names = name_of(sources[0]), named_clusters(sources[0])
@@ -120,8 +121,8 @@ def override(policy: Object, scope: Scope) -> Iterator[Mistake]:
                 f"it overrides {', '.join(sorted(targets))}, but the PropagationPolicy {source} selects only "
                 f"{', '.join(sorted(names))}"
             )
-            yield Mistake(
-                BAD_OVERRIDE, "cluster-not-placed", at / index, message, "correct the name of the cluster", "warning"
+            yield BAD_OVERRIDE.failed(
+                "cluster-not-placed", at / index, message, "correct the name of the cluster", "warning"
             )
         elif is_divided(sources[0]) and any(
             s["path"] == "/spec/replicas" for s in value_at(rule, "overriders.plaintext") or []
@@ -130,26 +131,21 @@ def override(policy: Object, scope: Scope) -> Iterator[Mistake]:
                 f"it fixes the replicas that the PropagationPolicy {source} divides, so that cluster takes no further "
                 "replicas when another is lost"
             )
-            yield Mistake(
-                NO_FAILOVER,
-                "replicas-overridden",
-                at / index,
-                message,
-                "remove the override, and use weights",
-                "warning",
+            yield NO_FAILOVER.failed(
+                "replicas-overridden", at / index, message, "remove the override, and use weights", "warning"
             )
 
 
-def taints(policy: Object, _: Scope) -> Iterator[Mistake]:
-    spec, at = policy["spec"], Location(policy, ("spec",))
+def taints(policy: Object, _: Scope) -> Iterator[Finding]:
+    spec, at = policy["spec"], FieldPath(policy, ("spec",))
     if not spec.get("addOnConditions"):
         message = "it has no addOnConditions, so it never taints a cluster"
         remedy = "add addOnConditions: [{conditionType: Ready, operator: NotIn, statusValues: ['True']}]"
-        yield Mistake(NO_FAILOVER, "never-taints", at, message, remedy, "warning")
+        yield NO_FAILOVER.failed("never-taints", at, message, remedy, "warning")
     elif not spec.get("removeOnConditions"):
         message = "it has no removeOnConditions, so a cluster stays tainted after it has recovered"
         remedy = "add removeOnConditions: [{conditionType: Ready, operator: In, statusValues: ['True']}]"
-        yield Mistake(NO_FAILOVER, "taint-stays", at, message, remedy, "warning")
+        yield NO_FAILOVER.failed("taint-stays", at, message, remedy, "warning")
 
 
 RULES = {

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 from pytest_k8sha.systems.kcp.lint_rules import RULES
@@ -16,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}
 
 
-def _status(obj: Object, _: Scope) -> Iterator[Mistake]:
+def _status(obj: Object, _: Scope) -> Iterator[Finding]:
     phase, conditions = value_at(obj, "status.phase") or "missing", value_at(obj, "status.conditions") or []
     failing = [entry for entry in conditions if entry["status"] == "False"]
     if phase != PHASES[obj["kind"]] or any(entry.get("severity") == "Error" for entry in failing):
         details = [f"{entry['type']} is False ({entry.get('reason', 'no reason')})" for entry in failing]
         details += [f"it waits for the initializer {name}" for name in value_at(obj, "status.initializers") or []]
         message = "; ".join([f"its phase is {phase}", *details])
-        yield Mistake(UNUSABLE, "not-ready", at(obj, "status"), message, "read the messages of its conditions")
+        yield UNUSABLE.failed("not-ready", at(obj, "status"), message, "read the messages of its conditions")
 
 
 @check(

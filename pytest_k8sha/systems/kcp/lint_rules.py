@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at, for_linter
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
@@ -28,28 +28,27 @@ _SENSITIVE = {
 """Claimed resources, with the verbs that give an API's provider control of the workspace."""
 
 
-def _path(obj: Object, field: str) -> Iterator[Mistake]:
+def _path(obj: Object, field: str) -> Iterator[Finding]:
     path = value_at(obj, field)
     if path and "$" not in path and not re.fullmatch(r"[a-z0-9-]+(:[a-z0-9-]+)*", path):
         remedy = "write the names of the workspaces in lower case, separated by colons, as in root:org:team"
-        yield Mistake(UNUSABLE, "invalid-path", at(obj, field), f"{path} is not the path of a workspace", remedy)
+        yield UNUSABLE.failed("invalid-path", at(obj, field), f"{path} is not the path of a workspace", remedy)
 
 
-def _workspace(workspace: Object, _: Scope) -> Iterator[Mistake]:
+def _workspace(workspace: Object, _: Scope) -> Iterator[Finding]:
     yield from _path(workspace, "spec.type.path")
     if name_of(workspace) in {"root", "system"}:
         message = f"kcp reserves the name {name_of(workspace)}"
-        yield Mistake(UNUSABLE, "reserved-name", at(workspace, "metadata.name"), message, "choose another name")
+        yield UNUSABLE.failed("reserved-name", at(workspace, "metadata.name"), message, "choose another name")
 
 
-def _binding(binding: Object, _: Scope) -> Iterator[Mistake]:
+def _binding(binding: Object, _: Scope) -> Iterator[Finding]:
     yield from _path(binding, "spec.reference.export.path")
     for index, claim in enumerate(value_at(binding, "spec.permissionClaims") or []):
         verbs, ability = _SENSITIVE.get((claim.get("group") or "", claim.get("resource")), (set(), ""))
         covers_all = claim.get("all") or value_at(claim, "selector.matchAll")
         if claim.get("state") == "Accepted" and covers_all and verbs & {*(claim.get("verbs") or ["*"])}:
-            yield Mistake(
-                NOT_CONFINED,
+            yield NOT_CONFINED.failed(
                 f"broad-claim:{claim['resource']}",
                 at(binding, "spec.permissionClaims") / index,
                 f"the provider of {value_at(binding, 'spec.reference.export.name')} may {ability} of the workspace",

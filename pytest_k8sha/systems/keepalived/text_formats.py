@@ -11,12 +11,13 @@ from operator import or_
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX, VIRTUAL_ADDRESS
-from pytest_k8sha.rules.lint.text_files import TextFormat, TextMistake
+from pytest_k8sha.rules.lint.text_files import TextFormat
 from pytest_k8sha.systems.keepalived import config
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
     from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.keepalived.config import Block
@@ -78,8 +79,10 @@ class Instance:
 
     def mistake(
         self, rule: Rule, code: str, line: int, message: str, remedy: str, severity: Severity | None = None
-    ) -> TextMistake:
-        return TextMistake(rule, code, self.file, line, f"vrrp_instance {self.block.name}: {message}", remedy, severity)
+    ) -> Finding:
+        return rule.failed(
+            code, self.file.at_line(line), f"vrrp_instance {self.block.name}: {message}", remedy, severity
+        )
 
 
 @dataclass
@@ -92,7 +95,7 @@ class _Holders:
     highest: list[Instance] = field(default_factory=list)
 
 
-def _mistakes(files: Sequence[TextFile]) -> Iterator[TextMistake]:
+def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
     instances: list[Instance] = []
     tracked_by_group = set["TextFile"]()
     for file in files:
@@ -102,13 +105,13 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[TextMistake]:
             remedy = (
                 "write each block as NAME { … }, without colons and dashes, and keep the configuration in its own file"
             )
-            yield TextMistake(SYNTAX, "yaml-syntax", file, number, message, remedy)
+            yield SYNTAX.failed("yaml-syntax", file.at_line(number), message, remedy)
         if PREPROCESSED.search(file.text):  # its blocks depend on the host, or are in other files
             continue
         root, unmatched = config.parse(config.with_braces(file.text) if headers else file.text)
         if unmatched is not None:
-            yield TextMistake(
-                SYNTAX, "unmatched-brace", file, unmatched, "this brace has no partner", "add or remove one"
+            yield SYNTAX.failed(
+                "unmatched-brace", file.at_line(unmatched), "this brace has no partner", "add or remove one"
             )
             continue
         instances += [Instance(file, root, block) for block in root.all("vrrp_instance")]
@@ -157,7 +160,7 @@ def _checks_only_a_process(command: str) -> bool:
     return bool(re.match(r"\S*(?:killall -0|pidof|pgrep) ", command))
 
 
-def _syntax(instance: Instance) -> Iterator[TextMistake]:
+def _syntax(instance: Instance) -> Iterator[Finding]:
     block = instance.block
     for keyword, default in (("virtual_router_id", "0"), ("priority", "100")):
         if (value := _integer(block.value(keyword, default))) is not None and not 1 <= value <= 255:
@@ -180,7 +183,7 @@ def _syntax(instance: Instance) -> Iterator[TextMistake]:
         yield instance.mistake(PASSWORD, "password-truncated", line, message, remedy)
 
 
-def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> Iterator[TextMistake]:
+def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> Iterator[Finding]:
     block, weight, line = instance.block, instance.weight, instance.block.line_of("track_script")
     is_router = instance.root.all("virtual_server") or block.all("virtual_routes")  # it needs no proxy
     if not (tracked_by_group or _tracks(block) or is_router):
@@ -211,7 +214,7 @@ def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> 
 
 def _with_peers(
     instance: Instance, peers: Sequence[Instance], severity: Severity, *, is_first: bool
-) -> Iterator[TextMistake]:
+) -> Iterator[Finding]:
     """Compares each host with the first one, and the highest priority with the next."""
     address, pair = min(instance.addresses & peers[0].addresses), (instance, peers[0])
     settings = {

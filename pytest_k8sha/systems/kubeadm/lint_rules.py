@@ -8,7 +8,7 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import durations
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import CONTROL_PLANE, RANGES, range_mistakes
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
@@ -16,6 +16,7 @@ from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -24,25 +25,25 @@ ELECTION = {"lease-duration": "15s", "renew-deadline": "10s", "retry-period": "2
 JITTER = 1.2
 
 
-def _configuration(configuration: Object, scope: Scope) -> Iterator[Mistake]:
+def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
     yield from _ranges(configuration, scope)
     yield from _members(configuration)
     for component in ("apiServer", "controllerManager", "scheduler"):
         at, arguments = (
-            Location(configuration, (component, "extraArgs")),
+            FieldPath(configuration, (component, "extraArgs")),
             value_at(configuration, f"{component}.extraArgs"),
         )
         version = configuration["apiVersion"].rpartition("/")[2]
         if arguments and isinstance(arguments, list) == (version < "v1beta4" and version != "v1"):
             form = "a mapping" if isinstance(arguments, list) else "a list of name and value"
             message = f"kubeadm rejects the file: in {version}, extraArgs is {form}"
-            yield Mistake(CONTROL_PLANE, "extra-args-form", at, message, f"write it as {form}", "error")
+            yield CONTROL_PLANE.failed("extra-args-form", at, message, f"write it as {form}", "error")
         flags = {a["name"]: a.get("value") for a in arguments} if isinstance(arguments, list) else arguments or {}
         yield from _api_server(flags, at) if component == "apiServer" else _election(flags, at)
 
 
-def _ranges(configuration: Object, scope: Scope) -> Iterator[Mistake]:
-    at, clusters = Location(configuration, ("networking",)), scope.objects(*KIND)
+def _ranges(configuration: Object, scope: Scope) -> Iterator[Finding]:
+    at, clusters = FieldPath(configuration, ("networking",)), scope.objects(*KIND)
     ranges = list(configured(configuration))
     pools = address_ranges.ranges_of(address_ranges.manifest_reader(scope.objects)) if len(clusters) == 1 else []
     yield from range_mistakes(((entry, at / FIELDS[entry.purpose]) for entry in ranges), pools)
@@ -51,42 +52,42 @@ def _ranges(configuration: Object, scope: Scope) -> Iterator[Mistake]:
         for entry, other_entry in overlaps[:1] if name_of(other) != name_of(configuration) else ():
             message = f"the {entry} overlaps the {other_entry} of {name_of(other)}, so their pods cannot be connected"
             remedy = "if the clusters will share a network without address translation, use separate ranges"
-            yield Mistake(RANGES, "clusters-overlap", at / FIELDS[entry.purpose], message, remedy, "note")
+            yield RANGES.failed("clusters-overlap", at / FIELDS[entry.purpose], message, remedy, "note")
 
 
-def _members(configuration: Object) -> Iterator[Mistake]:
-    at, count = Location(configuration), len(value_at(configuration, "etcd.external.endpoints") or ())
+def _members(configuration: Object) -> Iterator[Finding]:
+    at, count = FieldPath(configuration), len(value_at(configuration, "etcd.external.endpoints") or ())
     if count and count % 2 == 0:
         message = f"{count} etcd members tolerate no more failures than {count - 1}"
-        yield Mistake(CONTROL_PLANE, "even-etcd", at / "etcd" / "external" / "endpoints", message, "run three or five")
+        yield CONTROL_PLANE.failed("even-etcd", at / "etcd" / "external" / "endpoints", message, "run three or five")
     if count > 1 and not configuration.get("controlPlaneEndpoint"):
         message = "etcd has several members, but without controlPlaneEndpoint no second control plane node can join"
-        yield Mistake(CONTROL_PLANE, "no-endpoint", at / "etcd", message, "set it to the address of the load balancer")
+        yield CONTROL_PLANE.failed("no-endpoint", at / "etcd", message, "set it to the address of the load balancer")
 
 
-def _api_server(flags: dict[str, str], at: Location) -> Iterator[Mistake]:
+def _api_server(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
     if "apiserver-count" in flags and flags.get("endpoint-reconciler-type") != "master-count":
         message = "apiserver-count is deprecated, and has no effect with the lease reconciler"
-        yield Mistake(CONTROL_PLANE, "apiserver-count", at / "apiserver-count", message, "remove it", "note")
+        yield CONTROL_PLANE.failed("apiserver-count", at / "apiserver-count", message, "remove it", "note")
     if not (path := flags.get("audit-log-path")):
         return
     if "audit-policy-file" not in flags:
         message = "without audit-policy-file, the API server writes no event to the audit log"
         remedy = "set audit-policy-file, and mount the file with extraVolumes"
-        yield Mistake(CONTROL_PLANE, "no-audit-policy", at / "audit-log-path", message, remedy)
+        yield CONTROL_PLANE.failed("no-audit-policy", at / "audit-log-path", message, remedy)
     mounts = [volume["mountPath"] for volume in value_at(at.obj, "apiServer.extraVolumes") or ()]
     if path != "-" and not any(is_within(path, mount) for mount in mounts):
         message = f"no entry of extraVolumes holds {path}, so the audit log is lost when the container restarts"
         remedy = "mount its directory from the host with extraVolumes"
-        yield Mistake(CONTROL_PLANE, "audit-log-not-mounted", at / "audit-log-path", message, remedy)
+        yield CONTROL_PLANE.failed("audit-log-not-mounted", at / "audit-log-path", message, remedy)
 
 
-def _election(flags: dict[str, str], at: Location) -> Iterator[Mistake]:
+def _election(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
     component = at.path[0]
     if str(flags.get("leader-elect")).lower() == "false":
         if at.obj.get("controlPlaneEndpoint"):
             message = f"without leader election, the {component} of every control plane node is active at once"
-            yield Mistake(CONTROL_PLANE, "no-election", at / "leader-elect", message, "remove the flag")
+            yield CONTROL_PLANE.failed("no-election", at / "leader-elect", message, "remove the flag")
         return
     lease, renew, retry = (durations.seconds(str(flags.get(f"leader-elect-{k}", v))) for k, v in ELECTION.items())
     if lease and renew and retry and not lease > renew > JITTER * retry:
@@ -94,7 +95,7 @@ def _election(flags: dict[str, str], at: Location) -> Iterator[Mistake]:
             f"the {component} exits with a lease of {lease:g} s, a deadline of {renew:g} s and a period of {retry:g} s"
         )
         remedy = f"make the lease longer than the renew deadline, and that longer than {JITTER} retry periods"
-        yield Mistake(CONTROL_PLANE, "election-times", at, message, remedy, "error")
+        yield CONTROL_PLANE.failed("election-times", at, message, remedy, "error")
 
 
 LINT_RULES = [LintRules(objects={KIND: _configuration})]

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.patches import Step, apply_step
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -31,22 +32,22 @@ def _preference_of(obj: Object, scope: Scope) -> Object | None:
     return preference if value_at(preference, "spec.targetKind") == obj["kind"] else None
 
 
-def federated(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = obj.get("spec") or {}, Location(obj, ("spec",))
+def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     if obj["kind"] in NEED_SPEC and not value_at(spec, "template.spec"):
         kind = obj["kind"].removeprefix("Federated")
         message = f"spec.template has no spec, so no cluster gets a valid {kind}"
-        yield Mistake(NOT_PLACED, "empty-template", at / "template", message, f"put the {kind} under spec.template")
+        yield NOT_PLACED.failed("empty-template", at / "template", message, f"put the {kind} under spec.template")
     if annotations := value_at(spec, "template.metadata.annotations"):
         message = f"KubeFed drops the annotations of a template, so no cluster gets {', '.join(sorted(annotations))}"
         remedy = "set them for each cluster with an override: {op: add, path: /metadata/annotations, value: {…}}"
-        yield Mistake(NOT_PLACED, "annotations-dropped", at / "template" / "metadata" / "annotations", message, remedy)
+        yield NOT_PLACED.failed("annotations-dropped", at / "template" / "metadata" / "annotations", message, remedy)
     preference = _preference_of(obj, scope)
     clusters, selector = value_at(spec, "placement.clusters"), value_at(spec, "placement.clusterSelector")
     if preference is None and not clusters and selector is None:
         message = "its placement selects no cluster"
         remedy = "list the clusters under placement.clusters, or select all with placement.clusterSelector: {}"
-        yield Mistake(NOT_PLACED, "no-cluster", at / "placement", message, remedy, "warning")
+        yield NOT_PLACED.failed("no-cluster", at / "placement", message, remedy, "warning")
     elif (
         selector
         and (clusters is not None or preference)
@@ -60,31 +61,31 @@ def federated(obj: Object, scope: Scope) -> Iterator[Mistake]:
             else "remove placement.clusters or the selector"
         )
         message = f"KubeFed ignores the clusterSelector, because {cause}"
-        yield Mistake(NOT_PLACED, "selector-ignored", at / "placement" / "clusterSelector", message, remedy, "warning")
+        yield NOT_PLACED.failed("selector-ignored", at / "placement" / "clusterSelector", message, remedy, "warning")
     yield from _overrides(obj, is_scheduled=preference is not None)
 
 
-def _overrides(obj: Object, *, is_scheduled: bool) -> Iterator[Mistake]:
+def _overrides(obj: Object, *, is_scheduled: bool) -> Iterator[Finding]:
     spec, listed = obj.get("spec") or {}, set[str]()
     placed = [cluster["name"] for cluster in value_at(spec, "placement.clusters") or []]
     for index, entry in enumerate(spec.get("overrides") or []):
-        cluster, at = entry.get("clusterName", ""), Location(obj, ("spec", "overrides", index))
+        cluster, at = entry.get("clusterName", ""), FieldPath(obj, ("spec", "overrides", index))
         steps = entry.get("clusterOverrides") or []
         paths = [step["path"] for step in steps]
         if cluster in listed or len(set(paths)) < len(paths) or set(paths) & set(RESERVED_PATHS):
             message = f"KubeFed rejects the overrides of {cluster}, and then updates the object in no cluster"
             remedy = f"list each cluster once and each of its paths once, and none of {', '.join(RESERVED_PATHS)}"
-            yield Mistake(BAD_OVERRIDE, f"invalid-overrides:{cluster}", at, message, remedy)
+            yield BAD_OVERRIDE.failed(f"invalid-overrides:{cluster}", at, message, remedy)
         elif steps and placed and cluster not in placed and not is_scheduled:
             message = f"{cluster} has overrides, but placement.clusters has only {', '.join(placed)}"
             remedy = "add the cluster to the placement, or correct its name"
-            yield Mistake(BAD_OVERRIDE, f"cluster-not-placed:{cluster}", at, message, remedy, "warning")
+            yield BAD_OVERRIDE.failed(f"cluster-not-placed:{cluster}", at, message, remedy, "warning")
         elif spec.get("template"):
             yield from _missing_paths(spec["template"], cluster, steps, at / "clusterOverrides")
         listed.add(cluster)
 
 
-def _missing_paths(template: Object, cluster: str, steps: list[Object], at: Location) -> Iterator[Mistake]:
+def _missing_paths(template: Object, cluster: str, steps: list[Object], at: FieldPath) -> Iterator[Finding]:
     """KubeFed applies the steps to the template, which has no defaults. Their default operation is ``replace``."""
     target = copy.deepcopy({"metadata": {}, **template})
     for index, step in enumerate(steps):
@@ -101,13 +102,13 @@ def _missing_paths(template: Object, cluster: str, steps: list[Object], at: Loca
             or not _applies(target, Step(op="add", path=path, value=step.get("value")))
         ):
             message = f"the override of {cluster} fails, because the template has no place for {shown}"
-            yield Mistake(BAD_OVERRIDE, code, location, message, "correct the path, or add its parent to the template")
+            yield BAD_OVERRIDE.failed(code, location, message, "correct the path, or add its parent to the template")
         elif path != REPLICAS:  # KubeFed's own scheduler writes this one
             message = (
                 f"the override of {cluster} replaces {shown}, which the template does not have; JSON Patch makes that "
                 "an error, which the patch library of KubeFed 0.10 tolerates"
             )
-            yield Mistake(BAD_OVERRIDE, code, location, message, "add op: add to the override", "note")
+            yield BAD_OVERRIDE.failed(code, location, message, "add op: add to the override", "note")
 
 
 def _applies(target: Object, step: Step) -> bool:
@@ -118,11 +119,10 @@ def _applies(target: Object, step: Step) -> bool:
     return True
 
 
-def preference(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at, namespace = obj["spec"], Location(obj, ("spec",)), obj["metadata"]["namespace"]
+def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at, namespace = obj["spec"], FieldPath(obj, ("spec",)), obj["metadata"]["namespace"]
     if (kind := spec["targetKind"]) not in SCALABLE:
-        yield Mistake(
-            REJECTED,
+        yield REJECTED.failed(
             "wrong-target-kind",
             at / "targetKind",
             f"KubeFed does not schedule a {kind}",
@@ -135,13 +135,8 @@ def preference(obj: Object, scope: Scope) -> Iterator[Mistake]:
     if target is None:
         if targets:
             message = f"it applies only to a {kind} of the same name, and there are only {', '.join(sorted(targets))}"
-            yield Mistake(
-                BAD_DIVISION,
-                "no-target",
-                Location(obj, ("metadata", "name")),
-                message,
-                f"give it the name of the {kind}",
-                "warning",
+            yield BAD_DIVISION.failed(
+                "no-target", FieldPath(obj, ("metadata", "name")), message, f"give it the name of the {kind}", "warning"
             )
         return
     selecting = (target, scope.by_name(TYPES, "FederatedNamespace", namespace).get(namespace))
@@ -152,7 +147,7 @@ def preference(obj: Object, scope: Scope) -> Iterator[Mistake]:
             "replicas, and moves none when a cluster is lost"
         )
         remedy = f"remove intersectWithClusterSelector, or give the {kind} and the FederatedNamespace a clusterSelector"
-        yield Mistake(NO_FAILOVER, "empty-intersection", at / "intersectWithClusterSelector", message, remedy)
+        yield NO_FAILOVER.failed("empty-intersection", at / "intersectWithClusterSelector", message, remedy)
     overrides = value_at(target, "spec.overrides") or []
     fixed = [o["clusterName"] for o in overrides if any(s["path"] == REPLICAS for s in o.get("clusterOverrides") or [])]
     if fixed and "uid" not in target["metadata"]:  # on a cluster, the scheduler has written these overrides
@@ -161,8 +156,8 @@ def preference(obj: Object, scope: Scope) -> Iterator[Mistake]:
             "them back"
         )
         remedy = f"remove the overrides of {REPLICAS}, and express them as weights; a standby has weight 1 against 100"
-        yield Mistake(
-            BAD_OVERRIDE, "replicas-overwritten", Location(target, ("spec", "overrides")), message, remedy, "warning"
+        yield BAD_OVERRIDE.failed(
+            "replicas-overwritten", FieldPath(target, ("spec", "overrides")), message, remedy, "warning"
         )
 
 
@@ -171,7 +166,7 @@ def _capacity(limits: Object, total: int) -> int:
     return int(limits.get("maxReplicas", total) if limits.get("weight") else limits.get("minReplicas", 0))
 
 
-def _division(spec: Object, at: Location) -> Iterator[Mistake]:
+def _division(spec: Object, at: FieldPath) -> Iterator[Finding]:
     clusters, total, at = spec.get("clusters") or {}, spec["totalReplicas"], at / "clusters"
     if not clusters or "*" in clusters or not total:
         return
@@ -184,15 +179,15 @@ def _division(spec: Object, at: Location) -> Iterator[Mistake]:
     )
     if minimum > total:
         message = f"minReplicas add up to {minimum}, but totalReplicas is {total}"
-        yield Mistake(BAD_DIVISION, "minimum-above-total", at, message, "lower minReplicas, or raise totalReplicas")
+        yield BAD_DIVISION.failed("minimum-above-total", at, message, "lower minReplicas, or raise totalReplicas")
     elif possible < total:
         message = f"only {possible} of the {total} replicas are scheduled: {cause}"
         remedy = "give each cluster a weight, and make maxReplicas add up to at least totalReplicas"
-        yield Mistake(BAD_DIVISION, "total-not-reached", at, message, remedy)
+        yield BAD_DIVISION.failed("total-not-reached", at, message, remedy)
     elif len(clusters) > 1 and (left := possible - capacity[largest]) < total:
         message = f"if {largest} is lost, the other clusters take only {left} of the {total} replicas: {cause}"
         remedy = "give each cluster a weight, and raise maxReplicas until any cluster can be lost"
-        yield Mistake(NO_FAILOVER, "no-room-after-loss", at, message, remedy, "warning")
+        yield NO_FAILOVER.failed("no-room-after-loss", at, message, remedy, "warning")
 
 
 RULES = {(TYPES, kind): federated for kind in KINDS} | {(SCHEDULING, PREFERENCE): preference}

@@ -8,7 +8,6 @@ from pytest_k8sha.clusters.kube.objects import is_terminated, labels_of, name_of
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -23,8 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"
@@ -32,8 +31,8 @@ REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"
 CONTROLLER = "linkerd.io/policy-controller"
 
 
-def _problems(mistakes: Iterable[Mistake]) -> list[Problem]:
-    return [Problem(mistake.message, mistake.code, remedy=mistake.remedy) for mistake in mistakes]
+def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
+    return [Problem(mistake.seen, mistake.code, remedy=mistake.remedy) for mistake in mistakes]
 
 
 @check(
@@ -58,7 +57,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         try:
             selected = policy_rules.selected_pods(server, pods)
         except ValueError:
-            judge.unsure(subject(server), "its podSelector is not a valid label selector")
+            judge.unsure(server, "its podSelector is not a valid label selector")
             continue
         problems = _problems(policy_rules.server_mistakes(server, pods))
         if unmeshed := [name_of(pod) for pod in selected if not has_proxy(pod)]:
@@ -68,7 +67,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         if problems or selected:
             report_problems(judge, server, problems, f"its {len(selected)} pods have a proxy")
         else:
-            judge.skip(subject(server), "it selects no running pod")
+            judge.skip(server, "it selects no running pod")
     for policy in policies:
         report_problems(judge, policy, missing_references(policy, scope), "the objects that it refers to exist")
 
@@ -122,7 +121,7 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
         if problems or parents or obj["kind"] != "HTTPRoute":
             report_problems(judge, obj, problems, "its backends exist")
         else:
-            judge.unsure(subject(obj), "Linkerd's policy controller has written no status")
+            judge.unsure(obj, "Linkerd's policy controller has written no status")
 
 
 @check(
@@ -148,7 +147,7 @@ def check_links(cluster: Cluster, judge: Judge) -> None:
         if problems or count or value_at(link, "status.federatedServices"):
             report_problems(judge, link, problems, f"it mirrors the Services of {target}")
         else:
-            judge.unsure(subject(link), f"it mirrors no Service: {target} exports none, or cannot be read")
+            judge.unsure(link, f"it mirrors no Service: {target} exports none, or cannot be read")
     targets = {value_at(link, "spec.targetClusterName") for link in all_links}
     for mirror in mirrors:
         _judge_mirror(judge, mirror, scope, is_linked=labels_of(mirror)[SOURCE_CLUSTER] in targets)
@@ -181,7 +180,7 @@ def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool
         remedy = f"link {source} again, or remove the routes to this Service and delete it"
         problems = [Problem(f"no Link to {source} keeps it up to date", "no-link", remedy=remedy)]
     elif REMOTE_DISCOVERY in labels_of(mirror):
-        judge.skip(subject(mirror), f"with remote discovery, its endpoints are stored only in {source}")
+        judge.skip(mirror, f"with remote discovery, its endpoints are stored only in {source}")
         return
     elif any(value_at(endpoint, "conditions.ready") is not False for endpoint in endpoints):
         problems = []

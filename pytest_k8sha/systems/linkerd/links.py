@@ -6,12 +6,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.units import duration
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.linkerd.mistakes import NOT_MIRRORED, REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -22,41 +23,41 @@ NUMBERS_AS_TEXT = ("gatewayPort", "probeSpec.port", "probeSpec.failureThreshold"
 GENERATE = "generate the Link and its Secret with `linkerd multicluster link-gen` against the target cluster"
 
 
-def link_mistakes(link: Object, _: Scope) -> Iterator[Mistake]:
+def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
     spec = link.get("spec") or {}
 
-    def at(field: str) -> Location:
-        return Location(link, ("spec", *field.split(".")))
+    def at(field: str) -> FieldPath:
+        return FieldPath(link, ("spec", *field.split(".")))
 
     for field in NUMBERS_AS_TEXT:
         if isinstance(value := value_at(spec, field), int):
-            yield Mistake(REJECTED, f"not-a-string:{field}", at(field), f"{field} must be a string", f'write "{value}"')
+            yield REJECTED.failed(f"not-a-string:{field}", at(field), f"{field} must be a string", f'write "{value}"')
     if not spec.get("clusterCredentialsSecret"):
         message = "it has no clusterCredentialsSecret, so the mirror controller cannot read the target cluster"
-        yield Mistake(NOT_MIRRORED, "no-credentials", at("clusterCredentialsSecret"), message, GENERATE)
+        yield NOT_MIRRORED.failed("no-credentials", at("clusterCredentialsSecret"), message, GENERATE)
     if not any(map(_selects, map(spec.get, SELECTORS))):
         message = "it has no selector, and a missing or empty selector mirrors no Service"
         remedy = f'set spec.selector to {{matchLabels: {{{EXPORTED}: "true"}}}}'
-        yield Mistake(NOT_MIRRORED, "no-selector", at("selector"), message, remedy)
+        yield NOT_MIRRORED.failed("no-selector", at("selector"), message, remedy)
     required = ["targetClusterName"]
     if spec.get("gatewayAddress"):
         required += ["gatewayPort", "gatewayIdentity"]
     if value_at(spec, "probeSpec.path"):
         required += ["probeSpec.port", "probeSpec.period"]
     for field in (field for field in required if not value_at(spec, field)):
-        yield Mistake(NOT_MIRRORED, f"missing:{field}", at(field), f"it has no {field}", GENERATE)
+        yield NOT_MIRRORED.failed(f"missing:{field}", at(field), f"it has no {field}", GENERATE)
     if (period := value_at(spec, "probeSpec.period")) and duration(str(period)) is None:
         message = "probeSpec.period is not a duration, so the gateway is never probed"
-        yield Mistake(NOT_MIRRORED, "invalid-period", at("probeSpec.period"), message, "write a duration such as 3s")
+        yield NOT_MIRRORED.failed("invalid-period", at("probeSpec.period"), message, "write a duration such as 3s")
 
 
 def _selects(selector: Object | None) -> bool:
     return bool(selector and (selector.get("matchLabels") or selector.get("matchExpressions")))
 
 
-def export_mistakes(service: Object, _: Scope) -> Iterator[Mistake]:
+def export_mistakes(service: Object, _: Scope) -> Iterator[Finding]:
     annotations = service["metadata"].get("annotations") or {}
     for key in (key for key in (EXPORTED, FEDERATED) if key in annotations and key not in labels_of(service)):
         message = f"{key} is an annotation, but Links select Services by label, so the Service is not exported"
-        at = Location(service, ("metadata", "annotations", key))
-        yield Mistake(NOT_MIRRORED, "export-as-annotation", at, message, "move it to metadata.labels")
+        at = FieldPath(service, ("metadata", "annotations", key))
+        yield NOT_MIRRORED.failed("export-as-annotation", at, message, "move it to metadata.labels")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import IGNORED_SETTING, INEFFECTIVE_POLICY, REJECTED
@@ -17,6 +17,7 @@ from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -42,11 +43,11 @@ def referenced_kind(reference: Object, kinds: Sequence[tuple[str, str]]) -> tupl
     return next((kind for kind in kinds if (kind[0], kind[1].lower()) == key), None)
 
 
-def _unsupported(reference: Object, at: Location, kinds: Sequence[tuple[str, str]]) -> Iterator[Mistake]:
+def _unsupported(reference: Object, at: FieldPath, kinds: Sequence[tuple[str, str]]) -> Iterator[Finding]:
     if referenced_kind(reference, kinds) is None:
         name = ".".join(filter(None, (reference["kind"], reference.get("group"))))
         allowed = ", ".join(f"{kind} with the group {group}" if group else kind for group, kind in kinds)
-        yield Mistake(REJECTED, "unsupported-reference", at, f"it cannot refer to {name}", f"use one of: {allowed}")
+        yield REJECTED.failed("unsupported-reference", at, f"it cannot refer to {name}", f"use one of: {allowed}")
 
 
 def selected_pods(server: Object, pods: Sequence[Object]) -> list[Object]:
@@ -57,23 +58,23 @@ def selected_pods(server: Object, pods: Sequence[Object]) -> list[Object]:
     return [pod for pod in pods if parsed.matches(value_at(pod, "metadata.labels") or {})]
 
 
-def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Mistake]:
-    spec, at = server["spec"], Location(server, ("spec",))
+def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]:
+    spec, at = server["spec"], FieldPath(server, ("spec",))
     for field, values in (("accessPolicy", ACCESS_POLICIES), ("proxyProtocol", PROTOCOLS)):
         if spec.get(field, values[0]) not in values:
             remedy = f"use one of: {', '.join(values)}"
-            yield Mistake(REJECTED, f"invalid:{field}", at / field, f"{field} cannot be {spec[field]}", remedy)
+            yield REJECTED.failed(f"invalid:{field}", at / field, f"{field} cannot be {spec[field]}", remedy)
     port, selected = spec["port"], selected_pods(server, pods)
     names = {entry.get("name") for pod in selected for each in containers(pod) for entry in each.get("ports") or ()}
     # The injector adds ports whose names begin with linkerd-.
     if selected and isinstance(port, str) and port not in names and not port.startswith("linkerd-"):
         message = f"its pods have no container port named {port}, so it protects no port"
         remedy = "use the name of a container port, or its number without quotes"
-        yield Mistake(INEFFECTIVE_POLICY, "unknown-port", at / "port", message, remedy)
+        yield INEFFECTIVE_POLICY.failed("unknown-port", at / "port", message, remedy)
 
 
-def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Mistake]:
-    spec, at = policy["spec"], Location(policy, ("spec",))
+def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
+    spec, at = policy["spec"], FieldPath(policy, ("spec",))
     target, references = spec["targetRef"], spec.get("requiredAuthenticationRefs")
     yield from _unsupported(target, at / "targetRef", TARGETS)
     if referenced_kind(target, TARGETS) == TARGETS[0] and target["name"] != policy["metadata"]["namespace"]:
@@ -81,48 +82,48 @@ def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Mistake]:
             f"it targets the namespace {target['name']}, which is not its own",
             "create it in that namespace",
         )
-        yield Mistake(REJECTED, "other-namespace", at / "targetRef" / "name", message, remedy)
+        yield REJECTED.failed("other-namespace", at / "targetRef" / "name", message, remedy)
     at /= "requiredAuthenticationRefs"
     if references is None:
         remedy = "list the authentications that clients need; an empty list authorizes every client"
-        yield Mistake(REJECTED, "no-authentications", at, "it has no requiredAuthenticationRefs", remedy)
+        yield REJECTED.failed("no-authentications", at, "it has no requiredAuthenticationRefs", remedy)
     for index, reference in enumerate(references or ()):
         yield from _unsupported(reference, at / index, AUTHENTICATIONS)
     kinds = filter(None, (referenced_kind(reference, AUTHENTICATIONS) for reference in references or ()))
     if max(Counter(kind == AUTHENTICATIONS[2] for kind in kinds).values(), default=0) > 1:
         message = "it requires several identities or several NetworkAuthentications at once"
         remedy = "list the alternatives in one MeshTLSAuthentication or NetworkAuthentication"
-        yield Mistake(REJECTED, "several-authentications", at, message, remedy)
+        yield REJECTED.failed("several-authentications", at, message, remedy)
 
 
-def identity_mistakes(authentication: Object, _: Scope) -> Iterator[Mistake]:
-    at = Location(authentication, ("spec", "identityRefs"))
+def identity_mistakes(authentication: Object, _: Scope) -> Iterator[Finding]:
+    at = FieldPath(authentication, ("spec", "identityRefs"))
     for index, reference in enumerate(authentication["spec"].get("identityRefs") or ()):
         yield from _unsupported(reference, at / index, (AUTHENTICATIONS[0], TARGETS[0]))
 
 
-def network_mistakes(obj: Object, _: Scope) -> Iterator[Mistake]:
+def network_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     """Checks a NetworkAuthentication or a ServerAuthorization."""
     path = ("spec", "client") if obj["kind"] == "ServerAuthorization" else ("spec",)
-    client, at = value_at(obj, ".".join(path)), Location(obj, path)
+    client, at = value_at(obj, ".".join(path)), FieldPath(obj, path)
     if client.get("unauthenticated") and client.get("meshTLS") is not None:
         message, remedy = "it sets both unauthenticated and meshTLS", "remove unauthenticated to require an identity"
-        yield Mistake(REJECTED, "contradictory-client", at / "unauthenticated", message, remedy)
+        yield REJECTED.failed("contradictory-client", at / "unauthenticated", message, remedy)
     for index, entry in enumerate(client.get("networks") or ()):
         try:
             outer, *exceptions = (ip_network(text, strict=False) for text in (entry["cidr"], *entry.get("except", ())))
         except ValueError as error:
-            yield Mistake(REJECTED, "invalid-network", at / "networks" / index, str(error), "write a CIDR")
+            yield REJECTED.failed("invalid-network", at / "networks" / index, str(error), "write a CIDR")
             continue
         for inner in (each for each in exceptions if each[0] not in outer or each.prefixlen <= outer.prefixlen):
             message = f"the exception {inner} is not a smaller part of {outer}"
-            yield Mistake(REJECTED, "invalid-exception", at / "networks" / index, message, "correct or remove it")
+            yield REJECTED.failed("invalid-exception", at / "networks" / index, message, "correct or remove it")
 
 
-def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Mistake]:
+def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     """The injector reads the annotations of a pod and of its namespace, but not those of the pod's workload."""
     path = () if obj["kind"] in {"Namespace", "Pod"} else ("spec", "template")
-    metadata, at = value_at(obj, ".".join((*path, "metadata"))) or {}, Location(obj, (*path, "metadata"))
+    metadata, at = value_at(obj, ".".join((*path, "metadata"))) or {}, FieldPath(obj, (*path, "metadata"))
     annotations = metadata.get("annotations") or {}
     for key, values in ANNOTATIONS.items():
         if key in annotations:
@@ -131,12 +132,12 @@ def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Mistake]:
                     f"{key} cannot be {redact_text(annotations[key], 'value')}",
                     f"use one of: {', '.join(values)}",
                 )
-                yield Mistake(IGNORED_SETTING, f"invalid-value:{key}", at / "annotations" / key, message, remedy)
+                yield IGNORED_SETTING.failed(f"invalid-value:{key}", at / "annotations" / key, message, remedy)
         elif key in (metadata.get("labels") or {}):
             message = f"{key} is a label, but Linkerd reads it only as an annotation"
-            yield Mistake(IGNORED_SETTING, f"label:{key}", at / "labels" / key, message, "move it to annotations")
+            yield IGNORED_SETTING.failed(f"label:{key}", at / "labels" / key, message, "move it to annotations")
         elif path and key in (obj["metadata"].get("annotations") or {}):
             message = f"{key} is on the {obj['kind']} {name_of(obj)}, but Linkerd reads it from the pods"
-            outside = Location(obj, ("metadata", "annotations", key))
+            outside = FieldPath(obj, ("metadata", "annotations", key))
             remedy = "move it to spec.template.metadata.annotations"
-            yield Mistake(IGNORED_SETTING, f"not-on-template:{key}", outside, message, remedy)
+            yield IGNORED_SETTING.failed(f"not-on-template:{key}", outside, message, remedy)

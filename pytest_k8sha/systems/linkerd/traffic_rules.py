@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.units import duration
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -26,7 +27,7 @@ _ZERO = re.compile(r"0+(\.0*)?[a-zA-Z]*")
 class Backend(NamedTuple):
     """``name`` is empty for a backend that is not a Service."""
 
-    at: Location
+    at: FieldPath
     namespace: str
     name: str
     port: int | None
@@ -35,7 +36,7 @@ class Backend(NamedTuple):
 
 def backends(obj: Object) -> Iterator[list[Backend]]:
     """Yields each list of backends among which the object divides requests."""
-    spec, home, at = obj.get("spec") or {}, obj["metadata"]["namespace"], Location(obj, ("spec",))
+    spec, home, at = obj.get("spec") or {}, obj["metadata"]["namespace"], FieldPath(obj, ("spec",))
     if obj["kind"] == "TrafficSplit":
         entries = enumerate(spec.get("backends") or ())
         yield [Backend(at / "backends" / i, home, each["service"], None, _has_weight(each, 0)) for i, each in entries]
@@ -51,13 +52,13 @@ def _has_weight(entry: Object, default: int) -> bool:
     return not _ZERO.fullmatch(str(entry.get("weight", default)))
 
 
-def _override(at: Location, entry: Object) -> Backend:
+def _override(at: FieldPath, entry: Object) -> Backend:
     match = _SERVICE_HOST.fullmatch(entry.get("authority", ""))
     name, namespace, port = match.groups() if match else ("", "", None)
     return Backend(at, namespace, name, int(port) if port else None, _has_weight(entry, 0))
 
 
-def _reference(at: Location, entry: Object, home: str) -> Backend:
+def _reference(at: FieldPath, entry: Object, home: str) -> Backend:
     name = entry["name"] if _is_service(entry, "Service") else ""
     return Backend(at, entry.get("namespace") or home, name, entry.get("port"), _has_weight(entry, 1))
 
@@ -66,52 +67,51 @@ def _is_service(reference: Object, default_kind: str) -> bool:
     return reference.get("kind", default_kind) == "Service" and reference.get("group", "") in {"", "core"}
 
 
-def traffic_mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def traffic_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     for group in backends(obj):
         yield from _backend_mistakes(obj, group, scope)
     if obj["kind"] == "ServiceProfile":
         yield from _profile_mistakes(obj, scope)
 
 
-def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> Iterator[Mistake]:
+def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> Iterator[Finding]:
     if group and not any(backend.has_weight for backend in group):
         message, remedy = "every backend has the weight 0, so none gets a request", "give a backend a positive weight"
-        yield Mistake(INEFFECTIVE_ROUTE, "zero-weights", group[0].at, message, remedy)
+        yield INEFFECTIVE_ROUTE.failed("zero-weights", group[0].at, message, remedy)
     for at, namespace, name, port, has_weight in (backend for backend in group if backend.name):
         ports = [
             entry["port"] for entry in value_at(scope.by_name("", "Service", namespace).get(name), "spec.ports") or ()
         ]
         if port is None and obj["kind"] == "HTTPRoute":
-            yield Mistake(REJECTED, "no-port", at, f"the backend {name} has no port", "set it to a port of the Service")
+            yield REJECTED.failed("no-port", at, f"the backend {name} has no port", "set it to a port of the Service")
         elif has_weight and port and ports and port not in ports:
             remedy = f"use one of its ports: {', '.join(map(str, ports))}"
-            yield Mistake(INEFFECTIVE_ROUTE, "unknown-port", at, f"Service {name} has no port {port}", remedy)
+            yield INEFFECTIVE_ROUTE.failed("unknown-port", at, f"Service {name} has no port {port}", remedy)
 
 
-def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, name, at = profile.get("spec") or {}, name_of(profile), Location(profile, ("spec",))
+def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
+    spec, name, at = profile.get("spec") or {}, name_of(profile), FieldPath(profile, ("spec",))
     durations = [
         (at / "routes" / i / "timeout", route.get("timeout")) for i, route in enumerate(spec.get("routes") or ())
     ]
     for location, text in (*durations, (at / "retryBudget" / "ttl", value_at(spec, "retryBudget.ttl"))):
         if text and duration(str(text)) is None:
-            yield Mistake(
-                REJECTED,
+            yield REJECTED.failed(
                 "invalid-duration",
                 location,
                 f"{redact_text(text, 'value')} is not a duration",
                 "add a unit, as in 300ms",
             )
-    at = Location(profile, ("metadata", "name"))
+    at = FieldPath(profile, ("metadata", "name"))
     if "." not in name or name.endswith(".svc"):
         message = "its name is not the full DNS name of a Service, so no proxy uses it"
         remedy = "name it SERVICE.NAMESPACE.svc.cluster.local, with the domain of your cluster"
-        yield Mistake(INEFFECTIVE_ROUTE, "not-a-full-name", at, message, remedy)
+        yield INEFFECTIVE_ROUTE.failed("not-a-full-name", at, message, remedy)
     match = _SERVICE_HOST.fullmatch(name) if spec.get("routes") or spec.get("dstOverrides") else None
     if match and (route := _route_of(match[2], match[1], scope)):
         message = f"it takes precedence over HTTPRoute {route} for the same Service, so that route is ignored"
         remedy = "move its settings to the HTTPRoute, and then delete the ServiceProfile"
-        yield Mistake(INEFFECTIVE_ROUTE, "hides-route", at, message, remedy)
+        yield INEFFECTIVE_ROUTE.failed("hides-route", at, message, remedy)
 
 
 def _route_of(namespace: str, service: str, scope: Scope) -> str:

@@ -7,12 +7,14 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -41,23 +43,22 @@ backupTargetName fromBackup encrypted migratable dataEngine disableRevisionCount
 _SHARED_NODE = "lets all replicas of a volume be on one node"
 
 
-def _settings(config_map: Object, _: Scope) -> Iterator[Mistake]:
+def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
     if config_map["metadata"]["name"] != SETTINGS:
         return
-    data, at = config_map.get("data") or {}, Location(config_map, ("data",))
+    data, at = config_map.get("data") or {}, FieldPath(config_map, ("data",))
     settings = [(key, value, at / key) for key, value in data.items() if key != SETTINGS_KEY]
     if settings:
         message = f"Longhorn reads only the key {SETTINGS_KEY}, and ignores the other {len(settings)}"
-        yield Mistake(
-            IGNORED, "settings-not-read", at, message, f"write the settings as YAML text under the key {SETTINGS_KEY}"
+        yield IGNORED.failed(
+            "settings-not-read", at, message, f"write the settings as YAML text under the key {SETTINGS_KEY}"
         )
     for number, line in enumerate(data.get(SETTINGS_KEY, "").split("\n")):
         if match := re.match(r"([\w-]+): *[\"']?([^\"'\s]*)", line):
             settings.append((match[1], match[2], (at / SETTINGS_KEY).at_line(number)))
     for name, value, location in settings:
         if value and name in REPLACED:
-            yield Mistake(
-                IGNORED,
+            yield IGNORED.failed(
                 f"removed-setting:{name}",
                 location,
                 f"Longhorn 1.10 and later have no setting {name}",
@@ -66,19 +67,18 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Mistake]:
             )
         elif re.fullmatch(r"[a-z0-9]+([A-Z]\w*)", name):
             remedy = "write the name of the setting, in lower case with hyphens, and not that of the Helm value"
-            yield Mistake(IGNORED, f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy)
+            yield IGNORED.failed(f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy)
         elif (name, value) == ("replica-soft-anti-affinity", "true"):
-            yield Mistake(STORAGE, "replicas-may-share-node", location, f"{name} {_SHARED_NODE}", 'set it to "false"')
+            yield STORAGE.failed("replicas-may-share-node", location, f"{name} {_SHARED_NODE}", 'set it to "false"')
 
 
-def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Mistake]:
+def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
     if storage_class["provisioner"] != "driver.longhorn.io":
         return
-    at = Location(storage_class, ("parameters",))
+    at = FieldPath(storage_class, ("parameters",))
     for name, value in (storage_class.get("parameters") or {}).items():
         if name not in PARAMETERS and (near := get_close_matches(name, PARAMETERS, n=1, cutoff=0.88)):
-            yield Mistake(
-                IGNORED,
+            yield IGNORED.failed(
                 f"unknown-parameter:{name}",
                 at / name,
                 f"Longhorn ignores the parameter {name}",
@@ -86,13 +86,12 @@ def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Mistake]:
                 "warning",
             )
         elif (name, value) == ("replicaSoftAntiAffinity", "enabled"):
-            yield Mistake(STORAGE, "replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled")
+            yield STORAGE.failed("replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled")
     if storage_class["metadata"]["name"] == "longhorn" and _has_settings(scope):
         message = "Longhorn replaces the class of this name with the one in the ConfigMap longhorn-storageclass"
-        yield Mistake(
-            IGNORED,
+        yield IGNORED.failed(
             "class-replaced",
-            Location(storage_class, ("metadata", "name")),
+            FieldPath(storage_class, ("metadata", "name")),
             message,
             "give the class another name, or edit that ConfigMap",
             "warning",
@@ -104,7 +103,7 @@ def _has_settings(scope: Scope) -> bool:
     return any(obj["metadata"]["name"] == SETTINGS for obj in scope.objects("", "ConfigMap"))
 
 
-def _recurring_job(job: Object, scope: Scope) -> Iterator[Mistake]:
+def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
     if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(scope):
         return
     texts = (
@@ -114,7 +113,7 @@ def _recurring_job(job: Object, scope: Scope) -> Iterator[Mistake]:
     if not (has_target or scope.objects("longhorn.io", "BackupTarget") or scope.objects("longhorn.io", "Setting")):
         message = "the manifests configure Longhorn without a backup target, and a backup fails without one"
         remedy = "set backup-target under the key default-resource.yaml of the ConfigMap longhorn-default-resource"
-        yield Mistake(INCOMPLETE_BACKUP, "no-backup-target", Location(job, ("spec", "task")), message, remedy)
+        yield INCOMPLETE_BACKUP.failed("no-backup-target", FieldPath(job, ("spec", "task")), message, remedy)
 
 
 LINT_RULES = [

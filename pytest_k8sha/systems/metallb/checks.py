@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
@@ -42,7 +42,7 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
         mistakes = list(pool_mistakes(pool, scope))
         if is_silent:
             message, remedy = "there is no advertisement, so its addresses are not announced", judge.remedy
-            mistakes.append(Mistake(POOL, "not-advertised", Location(pool), message, remedy))
+            mistakes.append(POOL.failed("not-advertised", FieldPath(pool), message, remedy))
         judge_mistakes(judge, pool, mistakes)
     for service in scope.objects("", "Service"):
         # A Service that has its address is served, by MetalLB or by another controller.

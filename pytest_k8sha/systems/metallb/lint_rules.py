@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.address_ranges import AddressRange
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
@@ -18,6 +18,7 @@ from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -40,29 +41,29 @@ def _contains(pool: Object, address: str) -> bool:
     return any(entry.overlaps(single) for entry in ranges_of(pool))
 
 
-def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Mistake]:
+def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
     """Without any advertisement, another program may announce the addresses."""
-    at, ranges = Location(pool, ("spec", "addresses")), ranges_of(pool)
+    at, ranges = FieldPath(pool, ("spec", "addresses")), ranges_of(pool)
     yield from range_mistakes(((entry, at / index) for index, entry in enumerate(ranges)), ())
     for other in scope.objects(GROUP, "IPAddressPool"):
         if name_of(other) < name_of(pool) and any(a.overlaps(b) for a in ranges for b in ranges_of(other)):
             message = f"it overlaps IPAddressPool {name_of(other)}, so MetalLB rejects the configuration"
-            yield Mistake(RANGES, "pools-overlap", at, message, "put each address into one pool")
+            yield RANGES.failed("pools-overlap", at, message, "put each address into one pool")
     for node in scope.objects("", "Node"):
         addresses = [
             entry["address"] for entry in value_at(node, "status.addresses") or () if entry["type"] == "InternalIP"
         ]
         if any(_contains(pool, address) for address in addresses):
             message = f"it contains the address of node {name_of(node)}, so MetalLB rejects the configuration"
-            yield Mistake(RANGES, "node-in-pool", at, message, "remove that address from the pool")
+            yield RANGES.failed("node-in-pool", at, message, "remove that address from the pool")
     if advertisements(scope) and not any(_selects(advertisement, pool) for advertisement in advertisements(scope)):
         message = "no L2Advertisement or BGPAdvertisement selects it, so its addresses are not announced"
-        yield Mistake(POOL, "not-advertised", at, message, "add it to ipAddressPools of an advertisement", "warning")
+        yield POOL.failed("not-advertised", at, message, "add it to ipAddressPools of an advertisement", "warning")
 
 
-def _pool(pool: Object, scope: Scope) -> Iterator[Mistake]:
+def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     yield from pool_mistakes(pool, scope)
-    at, neighbours = Location(pool, ("spec", "addresses")), address_ranges.manifest_reader(scope.objects)
+    at, neighbours = FieldPath(pool, ("spec", "addresses")), address_ranges.manifest_reader(scope.objects)
     valid = [(entry, at / index) for index, entry in enumerate(ranges_of(pool)) if entry.networks]
     yield from range_mistakes(valid, address_ranges.ranges_of(neighbours))
 
@@ -71,28 +72,27 @@ def _annotation(service: Object, name: str) -> str:
     return next(filter(None, (annotations_of(service).get(prefix + name) for prefix in PREFIXES)), "")
 
 
-def service_mistakes(service: Object, scope: Scope) -> Iterator[Mistake]:
+def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     """The manifests may have only some of the pools, so a request that fits none is a warning."""
     pools = {name_of(pool): pool for pool in scope.objects(GROUP, "IPAddressPool")}
     annotation, field = _annotation(service, "loadBalancerIPs"), value_at(service, "spec.loadBalancerIP") or ""
-    at, pool = Location(service, ("metadata", "annotations")), _annotation(service, "address-pool")
+    at, pool = FieldPath(service, ("metadata", "annotations")), _annotation(service, "address-pool")
     if value_at(service, "spec.type") != "LoadBalancer" or "$" in annotation + field + pool:
         return
     if annotation and field:
         message = "MetalLB assigns no address to a Service with both spec.loadBalancerIP and the annotation"
-        yield Mistake(POOL, "two-requests", at, message, "remove spec.loadBalancerIP")
+        yield POOL.failed("two-requests", at, message, "remove spec.loadBalancerIP")
     if value_at(service, "spec.loadBalancerClass") and not (annotation or pool):
         return  # it may belong to another controller
     if pools and pool and pool not in pools:
         remedy = f"create it, or use one of: {', '.join(pools)}"
-        yield Mistake(POOL, "unknown-pool", at, f"there is no IPAddressPool {pool}", remedy, "warning")
+        yield POOL.failed("unknown-pool", at, f"there is no IPAddressPool {pool}", remedy, "warning")
     candidates = [pools[pool]] if pool in pools else [*pools.values()]
     for address in filter(None, (text.strip() for text in (annotation or (field if pools else "")).split(","))):
         try:
             ip_address(address)
         except ValueError:
-            yield Mistake(
-                POOL,
+            yield POOL.failed(
                 "invalid-address",
                 at,
                 f"{redact_text(address, 'value')!r} is not an IP address",
@@ -101,7 +101,7 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Mistake]:
             continue
         if candidates and not any(_contains(candidate, address) for candidate in candidates):
             message = f"it requests {address}, which is not in the pool {' or '.join(map(name_of, candidates))}"
-            yield Mistake(POOL, "address-outside-pools", at, message, "request an address of a pool", "warning")
+            yield POOL.failed("address-outside-pools", at, message, "request an address of a pool", "warning")
 
 
 LINT_RULES = [LintRules(objects={(GROUP, "IPAddressPool"): _pool, ("", "Service"): service_mistakes})]

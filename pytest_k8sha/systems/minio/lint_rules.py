@@ -6,13 +6,14 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Image, LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -29,22 +30,22 @@ _DOCKER_HUB = re.compile(r"(?:(?:index\.|registry-1\.)?docker\.io/)?(minio/(?:mi
 _SERVERS = r"https?://{name}-(?:\{{(\d+)(\.\.\.?)(\d+)\}}|(\d+))\.([\w-]+)(?:\.([\w-]+)\.svc)?[^/\s]*(/[^\s{{$\"']*)"
 
 
-def _removed_image(image: str, at: Location) -> Iterator[Mistake]:
+def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
     if match := _DOCKER_HUB.match(image):
         message = f"{match[1]} was removed from Docker Hub in September 2026, so the pod cannot start on a new node"
         remedy = f"copy the same tag of quay.io/{match[1]} to your own registry, since MinIO is no longer maintained"
-        yield Mistake(REMOVED_IMAGE, "image-removed", at, message, remedy)
+        yield REMOVED_IMAGE.failed("image-removed", at, message, remedy)
 
 
-def _image(container: Container) -> Iterator[Mistake]:
+def _image(container: Container) -> Iterator[Finding]:
     return _removed_image(container.image, container.location / "image")
 
 
-def _tenant(tenant: Object, _: Scope) -> Iterator[Mistake]:
-    return _removed_image(value_at(tenant, "spec.image") or "", Location(tenant, ("spec", "image")))
+def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
+    return _removed_image(value_at(tenant, "spec.image") or "", FieldPath(tenant, ("spec", "image")))
 
 
-def _servers(container: Container) -> Iterator[Mistake]:
+def _servers(container: Container) -> Iterator[Finding]:
     pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
     line = " ".join([*container.argv, container.constants.get("MINIO_VOLUMES", "")])
     if "server" not in " ".join(container.argv).split() or container.may_import("MINIO_VOLUMES") or not pod.replicas:
@@ -55,7 +56,7 @@ def _servers(container: Container) -> Iterator[Mistake]:
     if pod.replicas > 1 and not has_addresses:
         message = f"it has only local drives, so its {pod.replicas} pods are separate servers that do not share objects"
         remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"
-        yield Mistake(REPLICATION, "no-replication", at, message, remedy)
+        yield REPLICATION.failed("no-replication", at, message, remedy)
     addresses = (
         re.findall(_SERVERS.format(name=re.escape(pod.name)), line) if pod.owner["kind"] == "StatefulSet" else []
     )
@@ -67,22 +68,22 @@ def _servers(container: Container) -> Iterator[Mistake]:
     if (first, last) != (start, end):
         message = f"it names the servers {first} to {last}, but the StatefulSet runs the pods {start} to {end}"
         remedy = "make spec.replicas match the addresses; to grow a deployment that has data, add a pool instead"
-        yield Mistake(MEMBERS, "server-count", at, message, remedy)
+        yield MEMBERS.failed("server-count", at, message, remedy)
     _, dots, _, _, service_name, namespace, path = addresses[0]
     if dots == ".." and not container.scripts[0].shell:
-        yield Mistake(
-            MEMBERS, "two-dots", at, "MinIO expands a range only with three dots", f"write {{{first}...{last}}}"
+        yield MEMBERS.failed(
+            "two-dots", at, "MinIO expands a range only with three dots", f"write {{{first}...{last}}}"
         )
     if namespace and namespace != pod.namespace != "default":
         message = f"its servers are in the namespace {pod.namespace}, but their addresses have {namespace}"
-        yield Mistake(MEMBERS, "other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning")
+        yield MEMBERS.failed("other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning")
     if container.mount_of(path) is None and not any(mount.path.startswith(path) for mount in container.mounts):
         message = f"no volume is mounted at its drive {path}"
-        yield Mistake(DATA_DIRECTORY, "data-not-on-claim", at, message, f"mount a claim at {path}")
+        yield DATA_DIRECTORY.failed("data-not-on-claim", at, message, f"mount a claim at {path}")
     yield from _quorum_probes(container, service_name)
 
 
-def _quorum_probes(container: Container, service_name: str) -> Iterator[Mistake]:
+def _quorum_probes(container: Container, service_name: str) -> Iterator[Finding]:
     pod = container.pod
     service = pod.scope.by_name("", "Service", pod.namespace).get(service_name)
     for probe in ("startupProbe", "readinessProbe"):
@@ -97,7 +98,7 @@ def _quorum_probes(container: Container, service_name: str) -> Iterator[Mistake]
         else:
             continue
         message = f"its {probe} needs a quorum, which never forms: {cause}"
-        yield Mistake(MEMBERS, "probe-needs-quorum", container.location / probe, message, "probe /minio/health/ready")
+        yield MEMBERS.failed("probe-needs-quorum", container.location / probe, message, "probe /minio/health/ready")
 
 
 _IMAGE = Image(

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.shell import Command
-from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS, Mistake
+from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
@@ -31,7 +32,7 @@ def _data_directory(container: Container) -> str | None:
     return None if re.search(r"--config| -f", " ".join(command.arguments)) else command.option("--dbpath") or "/data/db"
 
 
-def _key_file(server: Container) -> Iterator[Mistake]:
+def _key_file(server: Container) -> Iterator[Finding]:
     """The files of a Secret belong to root, and the entrypoint runs the server as another user."""
     path = Command(["mongod", *server.argv]).option("--keyFile") if server_of(server) else ""
     mount = server.mount_of(path) if path else None
@@ -48,19 +49,19 @@ def _key_file(server: Container) -> Iterator[Mistake]:
         problem = "can be read only by root, and mongod runs as another user"
     else:
         return
-    yield Mistake(MEMBERS, "key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY)
+    yield MEMBERS.failed("key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY)
 
 
-def _sidecar(server: Container) -> Iterator[Mistake]:
+def _sidecar(server: Container) -> Iterator[Finding]:
     for sidecar in (other for other in server.pod.containers if other.repository == SIDECAR and not server.is_init):
         if server.version >= (5, 1):
             message = f"its driver sends OP_QUERY, which {server.image} refuses, so it never initiates the replica set"
             remedy = "remove the sidecar, and run rs.initiate() from a Job or use an operator"
-            yield Mistake(VERSIONS, "old-driver", sidecar.location / "image", message, remedy)
+            yield VERSIONS.failed("old-driver", sidecar.location / "image", message, remedy)
         if (rules := granted_rules(server.pod)) is not None and not allows(rules, "list", "pods"):
             message = "it lists pods to find the members, and no manifest allows its service account to do that"
             remedy = "bind a Role with the verb list on pods to the pod's service account"
-            yield Mistake(FORBIDDEN, "missing-permission:list,pods", sidecar.location / "name", message, remedy)
+            yield FORBIDDEN.failed("missing-permission:list,pods", sidecar.location / "name", message, remedy)
 
 
 _SERVER = Server(

@@ -7,12 +7,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.servers import has_unseen_init_scripts
-from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS, Mistake
+from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 RENAMED = {"mysql": "mariadb", "mysqladmin": "mariadb-admin", "mysqldump": "mariadb-dump", "mysqld": "mariadbd"}
@@ -42,14 +43,14 @@ def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
         yield "no-routines", "by default, the dump omits stored routines and events", "add --routines --events"
 
 
-def _replicas(server: Container) -> Iterator[Mistake]:
+def _replicas(server: Container) -> Iterator[Finding]:
     if not server_of(server):
         return
     pod, is_mysql_8 = server.pod, server.repository == "mysql" and server.version >= (8,)
     for tool in (other for other in pod.containers if is_mysql_8 and OLD_XTRABACKUP.search(other.image)):
         message = f"{tool.image} has XtraBackup 2, which cannot copy {server.image}"
         remedy = "use the XtraBackup of the server's release series, or the clone plugin"
-        yield Mistake(VERSIONS, "old-xtrabackup", tool.location / "image", message, remedy)
+        yield VERSIONS.failed("old-xtrabackup", tool.location / "image", message, remedy)
     for script in (script for container in pod.containers for script in container.scripts):
         for command in script.commands:
             if not (source := re.search(r"(MASTER|SOURCE)_HOST *=", " ".join(command.arguments).upper())):
@@ -58,18 +59,18 @@ def _replicas(server: Container) -> Iterator[Mistake]:
             if is_mysql_8 and not (is_secure or has_unseen_init_scripts(server) or server.unseen_mounts):
                 message = "without TLS or the source's public key, caching_sha2_password refuses the replica's login"
                 remedy = f"add GET_{source[1]}_PUBLIC_KEY=1 to the statement"
-                yield Mistake(REPLICATION, "no-public-key", script.at(command), message, remedy)
+                yield REPLICATION.failed("no-public-key", script.at(command), message, remedy)
             tests_file = any({"-f", "-e"} & {*test.argv} for test in script.runs("[", "[["))
             if command.blocks and tests_file and len(re.findall(r"(?i)START (?:SLAVE|REPLICA)", pod.text)) == 1:
                 yield from _not_resumed(server)
 
 
-def _not_resumed(server: Container) -> Iterator[Mistake]:
+def _not_resumed(server: Container) -> Iterator[Finding]:
     for file in (file for container in server.pod.containers for file in container.files):
         if match := re.search(r"(?im)^ *(skip.(?:slave|replica).start) *(= *(on|1|true) *)?$", file.code):
             at = file.location.at_line(file.code.count("\n", 0, match.start()))
             message = f"{match[1]} stops replication at each restart, and {server.pod.name} starts it only once"
-            yield Mistake(REPLICATION, "not-resumed", at, message, f"remove {match[1]}")
+            yield REPLICATION.failed("not-resumed", at, message, f"remove {match[1]}")
 
 
 _SERVER = Server(

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -52,7 +52,7 @@ def _unconfigured_pods(scope: Scope) -> list[Pod]:
     return list(filter(_has_default_configuration, scope.pods))
 
 
-def _service(service: Object, scope: Scope) -> Iterator[Mistake]:
+def _service(service: Object, scope: Scope) -> Iterator[Finding]:
     """``containerPort`` does not change the port on which a program listens."""
     targets = {port.get("targetPort", port["port"]) for port in value_at(service, "spec.ports") or []}
     if not targets or 80 in targets or value_at(service, "spec.clusterIP") == "None":
@@ -65,7 +65,7 @@ def _service(service: Object, scope: Scope) -> Iterator[Mistake]:
         numbers = {port.get("name"): port["containerPort"] for port in pods[0].containers[0].spec.get("ports") or []}
         if 80 not in (ports := {numbers.get(target, target) for target in targets}):
             message = f"it targets port {', '.join(sorted(map(str, ports)))}, but the nginx image listens only on 80"
-            yield Mistake(CLOSED_PORT, "closed-port", Location(service, ("spec", "ports")), message, CLOSED_PORT.remedy)
+            yield CLOSED_PORT.failed("closed-port", FieldPath(service, ("spec", "ports")), message)
 
 
 @cache
@@ -73,7 +73,7 @@ def _annotations() -> list[str]:
     return Path(__file__).with_name("annotations.txt").read_text().split()
 
 
-def _ingress(ingress: Object, _: Scope) -> Iterator[Mistake]:
+def _ingress(ingress: Object, _: Scope) -> Iterator[Finding]:
     for key in annotations_of(ingress):
         if not key.startswith(PREFIX) or (name := key.removeprefix(PREFIX)) in _annotations():
             continue
@@ -83,8 +83,8 @@ def _ingress(ingress: Object, _: Scope) -> Iterator[Mistake]:
             remedy += ", and check the health of the pods with a readinessProbe"
         elif near := get_close_matches(name[:80], _annotations(), n=1, cutoff=0.85):
             remedy += f"; if you meant {near[0]}, check its value before you rename it"
-        at = Location(ingress, ("metadata", "annotations", key))
-        yield Mistake(UNKNOWN_ANNOTATION, f"unknown-annotation:{name}", at, message, remedy)
+        at = FieldPath(ingress, ("metadata", "annotations", key))
+        yield UNKNOWN_ANNOTATION.failed(f"unknown-annotation:{name}", at, message, remedy)
 
 
 LINT_RULES = [LintRules(objects={("", "Service"): _service, ("networking.k8s.io", "Ingress"): _ingress})]

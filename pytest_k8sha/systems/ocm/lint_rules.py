@@ -6,13 +6,14 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -21,36 +22,36 @@ LOST = (f"{CLUSTER}/unreachable", f"{CLUSTER}/unavailable")
 """The taints that the hub puts on a lost cluster."""
 
 
-def placement(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = obj.get("spec") or {}, Location(obj, ("spec",))
+def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     bound = scope.by_name(CLUSTER, "ManagedClusterSetBinding", obj["metadata"]["namespace"])
     if bound and spec.get("clusterSets") and not bound.keys() & set(spec["clusterSets"]):
         message = f"none of its clusterSets is bound to its namespace, which binds {', '.join(sorted(bound))}"
         remedy = "name a bound set, or create a ManagedClusterSetBinding for the set"
-        yield Mistake(NOT_PLACED, "set-not-bound", at / "clusterSets", message, remedy, "warning")
+        yield NOT_PLACED.failed("set-not-bound", at / "clusterSets", message, remedy, "warning")
     for index, toleration in enumerate(spec.get("tolerations") or [] if spec.get("numberOfClusters") else []):
         matches = toleration["key"] in LOST if toleration.get("key") else toleration.get("operator") == "Exists"
         if matches and toleration.get("effect", "NoSelect") == "NoSelect" and "tolerationSeconds" not in toleration:
             message = "it tolerates a lost cluster without a time limit, so no other cluster is selected in its place"
-            yield Mistake(
-                NO_FAILOVER, "tolerates-loss", at / "tolerations" / index, message, "set tolerationSeconds", "warning"
+            yield NO_FAILOVER.failed(
+                "tolerates-loss", at / "tolerations" / index, message, "set tolerationSeconds", "warning"
             )
 
 
-def binding(obj: Object, _: Scope) -> Iterator[Mistake]:
+def binding(obj: Object, _: Scope) -> Iterator[Finding]:
     if (cluster_set := value_at(obj, "spec.clusterSet")) and cluster_set != name_of(obj):
         message = "the webhook rejects it: its name differs from spec.clusterSet"
-        yield Mistake(REJECTED, "binding-name", Location(obj, ("metadata", "name")), message, f"name it {cluster_set}")
+        yield REJECTED.failed("binding-name", FieldPath(obj, ("metadata", "name")), message, f"name it {cluster_set}")
 
 
-def work(obj: Object, _: Scope) -> Iterator[Mistake]:
+def work(obj: Object, _: Scope) -> Iterator[Finding]:
     path = ("spec",) if obj["kind"] == "ManifestWork" else ("spec", "manifestWorkTemplate")
-    spec, at = value_at(obj, ".".join(path)) or {}, Location(obj, path)
+    spec, at = value_at(obj, ".".join(path)) or {}, FieldPath(obj, path)
     metas = [manifest.get("metadata") or {} for manifest in value_at(spec, "workload.manifests") or []]
     if not metas or not all(meta.get("name") for meta in metas):
         message = "the webhook rejects it: it has no manifests, or one without a name"
         remedy = "list the objects under workload.manifests, each with metadata.name"
-        yield Mistake(REJECTED, "invalid-manifests", at / "workload", message, remedy)
+        yield REJECTED.failed("invalid-manifests", at / "workload", message, remedy)
         return
     for index, config in enumerate(spec.get("manifestConfigs") or []):
         name, namespace = config["resourceIdentifier"]["name"], config["resourceIdentifier"].get("namespace") or "*"
@@ -59,8 +60,8 @@ def work(obj: Object, _: Scope) -> Iterator[Mistake]:
         ):
             message = f"no manifest matches the resourceIdentifier {name}, so its strategy and rules have no effect"
             remedy = "write the name and the namespace of one of the manifests"
-            yield Mistake(
-                REJECTED, f"config-unmatched:{name}", at / "manifestConfigs" / index, message, remedy, "warning"
+            yield REJECTED.failed(
+                f"config-unmatched:{name}", at / "manifestConfigs" / index, message, remedy, "warning"
             )
 
 

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import SystemAbsent
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 
@@ -54,15 +54,16 @@ def check_webhook(judge: Judge, cluster: Cluster) -> None:
         _report(judge, configuration, lint_rules.registration_mistakes(configuration, scope))
         containers = [c for obj in scope.objects("apps", "Deployment") for c in lint_rules.webhooks_of(obj, scope)]
         if not containers:
-            judge.unsure(f"webhook {WEBHOOK}", "no Deployment in the namespace of its Service runs polaris webhook")
+            reason = "no Deployment in the namespace of its Service runs polaris webhook"
+            judge.unsure(ObjectRef.for_name(WEBHOOK, "webhook"), reason, related=[configuration])
         for container in containers:
             _report(judge, container.pod.owner, lint_rules.container_mistakes(container))
             if lint_rules.config_path(container) and not lint_rules.config_file(container):
-                judge.unsure(subject(container.pod.owner), "its configuration is not in a ConfigMap, and was not read")
+                judge.unsure(container.pod.owner, "its configuration is not in a ConfigMap, and was not read")
 
 
-def _report(judge: Judge, obj: Object, mistakes: Iterable[Mistake]) -> None:
-    problems = (Problem(mistake.message, mistake.code, remedy=mistake.remedy) for mistake in mistakes)
+def _report(judge: Judge, obj: Object, mistakes: Iterable[Finding]) -> None:
+    problems = (Problem(mistake.seen, mistake.code, remedy=mistake.remedy) for mistake in mistakes)
     judge.add(ResourceRule(obj["apiVersion"], obj["kind"], lambda _: problems).evaluate(obj))
 
 

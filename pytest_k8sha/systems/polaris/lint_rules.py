@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS, AdmissionRule
@@ -18,6 +18,7 @@ from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, File, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -69,17 +70,17 @@ def config_file(container: Container) -> File | None:
     return next((file for file in container.files if file.path == config_path(container)), None)
 
 
-def container_mistakes(container: Container) -> Iterator[Mistake]:
+def container_mistakes(container: Container) -> Iterator[Finding]:
     at = container.location / ("args" if container.spec.get("args") else "command")
     if _flag(container, "--validate") == "false":
         message = "with --validate=false, Polaris denies nothing"
-        yield Mistake(
-            POLICY_GAP, "not-validating", at, message, "first correct what polaris audit reports, then remove it"
+        yield POLICY_GAP.failed(
+            "not-validating", at, message, "first correct what polaris audit reports, then remove it"
         )
         return
     if not _is_on(container, "--disallow-exemptions", "--disallow-annotation-exemptions"):
         message = f"a workload with the annotation {EXEMPT.key}=true skips all checks, and its author can set it"
-        yield Mistake(POLICY_GAP, "annotation-exempts", at, message, EXEMPT.remedy)
+        yield POLICY_GAP.failed("annotation-exempts", at, message, EXEMPT.remedy)
     defaults: Object = {"checks": ISOLATING, "exemptions": DEFAULT_EXEMPTIONS}
     if config_path(container) is None:
         yield from _gaps(container, defaults, at, "")
@@ -90,7 +91,7 @@ def container_mistakes(container: Container) -> Iterator[Mistake]:
             config = None
         if not isinstance(config, dict):
             message = "Polaris does not start, because its configuration is not a YAML mapping"
-            yield Mistake(POLICY_NOT_LOADED, "invalid-configuration", file.location, message, "correct the file")
+            yield POLICY_NOT_LOADED.failed("invalid-configuration", file.location, message, "correct the file")
             return
         yield from _settings(container, config, file)
         if _is_on(container, "--merge-config", "-m"):
@@ -98,37 +99,37 @@ def container_mistakes(container: Container) -> Iterator[Mistake]:
         yield from _gaps(container, config, file.location, file.text)
 
 
-def _line_of(at: Location, text: str, key: str) -> Location:
+def _line_of(at: FieldPath, text: str, key: str) -> FieldPath:
     match = re.search(rf"^[ -]*{re.escape(key)}:", text, re.MULTILINE)
     return at.at_line(text.count("\n", 0, match.start())) if match else at
 
 
-def _settings(container: Container, config: Object, file: File) -> Iterator[Mistake]:
+def _settings(container: Container, config: Object, file: File) -> Iterator[Finding]:
     checks, custom = config.get("checks") or {}, config.get("customChecks") or {}
     for name, severity in checks.items():
         at = _line_of(file.location, file.text, name)
         if severity not in SEVERITIES:
             message = f"{name} is never checked, because its severity is none of {', '.join(SEVERITIES)}"
-            yield Mistake(POLICY_NOT_LOADED, f"unknown-severity:{name}", at, message, "write danger to deny violations")
+            yield POLICY_NOT_LOADED.failed(f"unknown-severity:{name}", at, message, "write danger to deny violations")
         if name not in {*ISOLATING, *custom} and (near := get_close_matches(name, ISOLATING, n=1, cutoff=0.88)):
             message = f"Polaris has no check {name}, and answers each request with an error"
-            yield Mistake(POLICY_NOT_LOADED, f"unknown-check:{name}", at, message, f"write {near[0]}")
+            yield POLICY_NOT_LOADED.failed(f"unknown-check:{name}", at, message, f"write {near[0]}")
     for name in (name for name in custom if name not in checks):
         message = f"Polaris does not start, because the custom check {name} has no severity"
         at = _line_of(file.location, file.text, name)
-        yield Mistake(POLICY_NOT_LOADED, f"no-severity:{name}", at, message, "add it under checks")
+        yield POLICY_NOT_LOADED.failed(f"no-severity:{name}", at, message, "add it under checks")
     for key, flag in _FLAG_ONLY.items():
         if config.get(key) and not _is_on(container, flag):
             message, at = f"Polaris ignores {key} in its configuration file", _line_of(file.location, file.text, key)
-            yield Mistake(POLICY_NOT_LOADED, f"ignored:{key}", at, message, f"pass {flag} instead", "warning")
+            yield POLICY_NOT_LOADED.failed(f"ignored:{key}", at, message, f"pass {flag} instead", "warning")
 
 
-def _gaps(container: Container, config: Object, at: Location, text: str) -> Iterator[Mistake]:
+def _gaps(container: Container, config: Object, at: FieldPath, text: str) -> Iterator[Finding]:
     checks = config.get("checks") or {}
     if admitted := [name for name in ISOLATING if checks.get(name) != "danger"]:
         message = f"it admits pods that violate {', '.join(admitted)}: only the severity danger denies a request"
         remedy = "first correct the workloads that polaris audit reports, then set these checks to danger"
-        yield Mistake(POLICY_GAP, "only-warns", _line_of(at, text, "checks"), message, remedy)
+        yield POLICY_GAP.failed("only-warns", _line_of(at, text, "checks"), message, remedy)
     if _is_on(container, "--disallow-exemptions", "--disallow-config-exemptions"):
         return
     denying = {name for name in ISOLATING if name not in admitted}
@@ -139,11 +140,11 @@ def _gaps(container: Container, config: Object, at: Location, text: str) -> Iter
             workloads = f"any workload or container whose name starts with {names[0]}" if names else "every workload"
             message = f"{workloads} is exempt from {', '.join(rules)}, in every namespace"
             remedy = "give each exemption the namespace of its workload, in a configuration file of your own"
-            yield Mistake(POLICY_GAP, "name-exempts", _line_of(at, text, "exemptions"), message, remedy)
+            yield POLICY_GAP.failed("name-exempts", _line_of(at, text, "exemptions"), message, remedy)
             return
 
 
-def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Mistake]:
+def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Finding]:
     """Polaris skips a pod whose owner exists and has the same containers, so it must see each kind of owner."""
     for index, webhook in enumerate(configuration.get("webhooks") or []):
         if webhook["name"] != WEBHOOK:
@@ -151,16 +152,15 @@ def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Mistake]:
         rule = AdmissionRule(WEBHOOK, webhook, tuple(webhook.get("rules") or ()), "")
         owners = (*WORKLOADS, ("", "replicationcontrollers"))
         if missing := [resource for group, resource in owners if "CREATE" not in rule.operations(group, resource)]:
-            yield Mistake(
-                POLICY_GAP,
+            yield POLICY_GAP.failed(
                 f"owner-not-validated:{','.join(missing)}",
-                Location(configuration, ("webhooks", index, "rules")),
+                FieldPath(configuration, ("webhooks", index, "rules")),
                 f"Polaris does not see {', '.join(missing)}, and skips the pods that they own",
                 f"add {', '.join(missing)} to the rules, for CREATE and UPDATE",
             )
 
 
-def _deployment(deployment: Object, scope: Scope) -> Iterator[Mistake]:
+def _deployment(deployment: Object, scope: Scope) -> Iterator[Finding]:
     for container in webhooks_of(deployment, scope):
         yield from container_mistakes(container)
 

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.pods import NEWEST
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
-from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION, Mistake
+from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
     from pytest_k8sha.rules.lint.containers.shell import Command
 
@@ -35,25 +36,25 @@ def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None
     return (mount.name, normpath(join(mount.sub_path, relpath(path, mount.path)))) if mount and path else None
 
 
-def _replicas(server: Container) -> Iterator[Mistake]:
+def _replicas(server: Container) -> Iterator[Finding]:
     for init in server.pod.containers if server_of(server) else ():
         for command in init.scripts[0].runs("pg_basebackup") if init.is_init and init.argv else ():
             yield from _clone(server, init, command)
 
 
-def _clone(server: Container, init: Container, command: Command) -> Iterator[Mistake]:
+def _clone(server: Container, init: Container, command: Command) -> Iterator[Finding]:
     script, pod, directory = init.scripts[0], server.pod, _data_directory(server)
     at, target = script.at(command), script.resolve(command.option("-D", "--pgdata"))
     copy, data = _on_volume(init, target), _on_volume(server, directory)
     if copy and data and copy != data and not script.runs("mv", "cp", "rsync", "tar", "ln"):
         message = f"pg_basebackup writes to {target}, but the server uses {directory} and starts as a new primary"
-        yield Mistake(DATA_DIRECTORY, "clone-not-used", at, message, "use the server's PGDATA throughout the script")
+        yield DATA_DIRECTORY.failed("clone-not-used", at, message, "use the server's PGDATA throughout the script")
     user = script.resolve(command.option("-U", "--username"))
     names = {*re.findall(rf"user={re.escape(user)} password=\$\{{?(\w+)", script.text)}
     names |= {*re.findall(r"^\$\{?(\w+)", command.assignments.get("PGPASSWORD", ""))}
     if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
         message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
-        yield Mistake(REPLICATION, "two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")
+        yield REPLICATION.failed("two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")
     if not script.resolve(command.option("-h", "--host")).startswith(f"{pod.name}-0.") or has_unseen_init_scripts(
         server
     ):
@@ -62,11 +63,11 @@ def _clone(server: Container, init: Container, command: Command) -> Iterator[Mis
     is_other_user = re.fullmatch(r"[\w-]+", user) and server.value("POSTGRES_USER", "postgres") not in {user, None}
     if is_other_user and not re.search(r"(?i)create\s*(user|role)", text):
         remedy = f"create it with REPLICATION, LOGIN and a password, from a script in {INIT_SCRIPTS}"
-        yield Mistake(REPLICATION, f"user-not-created:{user}", at, f"nothing creates the user {user}", remedy)
+        yield REPLICATION.failed(f"user-not-created:{user}", at, f"nothing creates the user {user}", remedy)
     if not re.search(r"pg_hba|hba.file|HOST_AUTH_METHOD=.*\n\s*host", text):
         message = "the image's pg_hba.conf allows no replication from other hosts, and nothing changes it"
         remedy = "mount a pg_hba.conf with a line for the database replication, and pass -c hba_file=PATH"
-        yield Mistake(REPLICATION, "replication-not-allowed", at, message, remedy)
+        yield REPLICATION.failed("replication-not-allowed", at, message, remedy)
 
 
 _SERVER = Server(

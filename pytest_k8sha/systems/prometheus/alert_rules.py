@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 import promql_parser as ast
 
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import exporters, promql, templates
 from pytest_k8sha.systems.prometheus.mistakes import ALWAYS, EMPTY_LABEL, NEVER, UNRELIABLE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
     from pytest_k8sha.systems.prometheus.series import Series
@@ -22,7 +22,7 @@ _MEMBERS = frozenset({"cluster", "instance", "node", "pod"})
 """Labels that differ between the members of a healthy group."""
 
 
-def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleContext, at: Location) -> Iterator[Mistake]:
+def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
     root = promql.unwrap(root)
     yield from _always_fires(root, series, at / "expr")
     yield from _healthy_series(root, at / "expr")
@@ -33,27 +33,27 @@ def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleConte
             if dropped := [label for label in templates.printed_labels(str(text)) if series.lacks(label)]:
                 message = f"$labels.{dropped[0]} is always empty, because the expression drops that label"
                 remedy = f"keep {dropped[0]} in by (…) or on (…), or remove it from the template"
-                yield Mistake(EMPTY_LABEL, "label-dropped", at / section / key, message, remedy)
+                yield EMPTY_LABEL.failed("label-dropped", at / section / key, message, remedy)
             if section == "labels" and templates.prints_value(str(text)) and series.low != series.high:
                 message = f"the label {key} contains the value, so each new value starts a new alert and resets for"
-                yield Mistake(NEVER, "value-in-label", at / section / key, message, "use an annotation", "warning")
+                yield NEVER.failed("value-in-label", at / section / key, message, "use an annotation", "warning")
 
 
-def _always_fires(root: ast.Expr, series: Series, at: Location) -> Iterator[Mistake]:
+def _always_fires(root: ast.Expr, series: Series, at: FieldPath) -> Iterator[Finding]:
     if not promql.selectors(root):  # a heartbeat such as vector(1)
         return
     if isinstance(root, ast.BinaryExpr) and root.modifier and root.modifier.return_bool:
         message = "with bool, the comparison returns 0 instead of dropping a series, and the alert fires for that too"
-        yield Mistake(ALWAYS, "bool-comparison", at, message, "remove bool")
+        yield ALWAYS.failed("bool-comparison", at, message, "remove bool")
     elif series.is_never_empty:
         message = "the expression always returns a series, so the alert always fires"
-        yield Mistake(ALWAYS, "never-empty", at, message, "apply the comparison last, as in (x or vector(0)) > 1")
+        yield ALWAYS.failed("never-empty", at, message, "apply the comparison last, as in (x or vector(0)) > 1")
     elif not series.is_conditional:
         message = "no comparison can drop a series, so the alert fires whatever the value is"
-        yield Mistake(ALWAYS, "no-condition", at, message, "compare the value with a threshold that is not always met")
+        yield ALWAYS.failed("no-condition", at, message, "compare the value with a threshold that is not always met")
 
 
-def _healthy_series(root: ast.Expr, at: Location) -> Iterator[Mistake]:
+def _healthy_series(root: ast.Expr, at: FieldPath) -> Iterator[Finding]:
     """Finds selectors that include series whose values look like a problem in a healthy cluster."""
     if any(isinstance(node, ast.BinaryExpr) and str(node.op) in {"and", "unless", "*"} for node in promql.walk(root)):
         return  # another operand may exclude them
@@ -63,12 +63,12 @@ def _healthy_series(root: ast.Expr, at: Location) -> Iterator[Mistake]:
         if name == "kube_pod_status_phase" and _selects(selector, "phase", "Succeeded", "Failed", "Pending"):
             if not _selects(selector, "phase", "Running"):
                 message = "the selector includes the phase Succeeded, so the alert fires for each completed pod"
-                yield Mistake(ALWAYS, "completed-pods", at, message, 'select phase=~"Pending|Failed|Unknown"')
+                yield ALWAYS.failed("completed-pods", at, message, 'select phase=~"Pending|Failed|Unknown"')
         elif (
             name == "apiserver_request_duration_seconds_bucket" and has_quantile and _selects(selector, "verb", "WATCH")
         ):
             message = "the quantile includes WATCH and CONNECT requests, which stay open for minutes"
-            yield Mistake(ALWAYS, "long-running-requests", at, message, 'add the matcher verb!~"WATCH|CONNECT"')
+            yield ALWAYS.failed("long-running-requests", at, message, 'add the matcher verb!~"WATCH|CONNECT"')
 
 
 def _selects(selector: ast.VectorSelector, label: str, *values: str) -> bool:
@@ -76,20 +76,18 @@ def _selects(selector: ast.VectorSelector, label: str, *values: str) -> bool:
     return all(promql.accepts(operator, pattern, value) for operator, pattern in matchers for value in values)
 
 
-def _threshold(operand: ast.Expr, condition: str, context: RuleContext, at: Location) -> Iterator[Mistake]:
+def _threshold(operand: ast.Expr, condition: str, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
     if isinstance(operand, ast.VectorSelector):
         name = promql.metric_name(operand)
         metric, job = exporters.describe(name), next((m for m in promql.matchers(operand) if m[0] == "job"), None)
         if metric and metric.is_counter and condition.startswith(">"):
             message = f"the counter {name} only grows, so the alert does not resolve when the problem ends"
-            yield Mistake(ALWAYS, "counter-threshold", at, message, "compare increase(…[15m]) instead")
+            yield ALWAYS.failed("counter-threshold", at, message, "compare increase(…[15m]) instead")
         elif name == "up" and condition in {"== 0", "< 1", "!= 1"} and job and context.may_vanish_unnoticed(*job[1:]):
             message = "up has no series for a target that service discovery no longer lists, so the alert stays silent"
             remedy = f'add an alert on absent(up{{job{job[1]}"{job[2]}"}}), one for each cluster'
             # A rule file is often linted without its prometheus.yml, in which the job may have static targets.
-            yield Mistake(
-                UNRELIABLE, "up-without-absent", at, message, remedy, None if at.path[0] == "spec" else "note"
-            )
+            yield UNRELIABLE.failed("up-without-absent", at, message, remedy, None if at.path[0] == "spec" else "note")
     elif isinstance(operand, ast.AggregateExpr) and str(operand.op) == "count" and condition in {"> 1", "!= 1", ">= 2"}:
         inner = promql.unwrap(operand.expr)
         if isinstance(inner, ast.AggregateExpr) and operand.modifier is None and inner.modifier:
@@ -101,4 +99,4 @@ def _threshold(operand: ast.Expr, condition: str, context: RuleContext, at: Loca
                     f"it counts one series for each {members[0]}, so it fires with two of them, even if their "
                     f"{', '.join(versions)} is the same"
                 )
-                yield Mistake(ALWAYS, "counts-members", at, message, f"group by ({', '.join(versions)}) only")
+                yield ALWAYS.failed("counts-members", at, message, f"group by ({', '.join(versions)}) only")

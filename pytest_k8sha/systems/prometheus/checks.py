@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
@@ -55,21 +55,21 @@ def _in_namespaces(scope: Scope, namespaces: list[str], *kinds: str) -> list[Obj
     return objects
 
 
-def _problems(mistakes: Iterable[Mistake]) -> list[Problem]:
+def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
     """Returns the errors, and the warnings that are certain when all objects of the cluster are known."""
     return [
-        Problem(mistake.message, mistake.code, remedy=mistake.remedy)
+        Problem(mistake.seen, mistake.code, remedy=mistake.remedy)
         for mistake in mistakes
-        if mistake.effective_severity == ("warning" if mistake.rule is UNUSED else "error")
+        if severity_of(mistake) == ("warning" if mistake.rule is UNUSED else "error")
         or mistake.code == "histogram-without-le"
     ]
 
 
 def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> None:
     for problem in problems:
-        judge.bad(subject(obj), seen=str(problem), remedy=problem.remedy, code=problem.code)
+        judge.bad(obj, seen=str(problem), remedy=problem.remedy, code=problem.code)
     if not problems:
-        judge.ok(subject(obj), good)
+        judge.ok(obj, good)
 
 
 @check(
@@ -91,7 +91,7 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
         _report(judge, obj, _problems(mistakes), "no rule has an error")
         for mistake in mistakes:
             if mistake.rule is NOT_ANALYZED:
-                judge.skip(subject(obj), mistake.message)
+                judge.skip(obj, mistake.seen)
 
 
 @check(
@@ -110,14 +110,14 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     scope = _scope(cluster)
     for obj in _in_namespaces(scope, namespaces, *operator_rules.SELECTED_BY):
         if not operator_rules.servers_for(obj, scope):
-            judge.skip(subject(obj), "the cluster has no Prometheus object; another program may read it")
+            judge.skip(obj, "the cluster has no Prometheus object; another program may read it")
             continue
         problems = _problems(operator_rules.selection(obj, scope))
         if obj["kind"] != "PrometheusRule":
             problems += _problems(operator_rules.monitor_mistakes(obj, scope))
             if operator_rules.target_ports(obj, scope) is None:
                 if obj["kind"] == "PodMonitor" and not problems:
-                    judge.skip(subject(obj), "it selects no pod; its workload may be scaled to zero")
+                    judge.skip(obj, "it selects no pod; its workload may be scaled to zero")
                     continue
                 remedy = "make spec.selector and spec.namespaceSelector match the target, or delete the monitor"
                 problems.append(Problem("it selects no target", "no-target", remedy=remedy))
@@ -164,11 +164,11 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
     scope = _scope(cluster)
     for server in _in_namespaces(scope, namespaces, "Prometheus", "ThanosRuler"):
         if (server.get("spec") or {}).get("replicas") == 0:
-            judge.skip(subject(server), "it is scaled to zero")
+            judge.skip(server, "it is scaled to zero")
             continue
         problems = [*status_problems(server), *_problems(operator_rules.server_mistakes(server, scope))]
         if not problems and (server.get("spec") or {}).get("paused"):
-            judge.unsure(subject(server), "it is paused, so the operator applies no change to its spec or its rules")
+            judge.unsure(server, "it is paused, so the operator applies no change to its spec or its rules")
             continue
         _report(judge, server, problems, "it is available and reconciled")
 

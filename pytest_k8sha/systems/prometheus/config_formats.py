@@ -11,17 +11,18 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, INVA
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 
-def _rule_file(at: Location, scope: Scope) -> Iterator[Mistake]:
+def _rule_file(at: FieldPath, scope: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import rule_groups
 
     return rule_groups.mistakes_of(at.obj, at, scope)
 
 
-def _configuration(at: Location, _: Scope) -> Iterator[Mistake]:
+def _configuration(at: FieldPath, _: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import scrape_rules
 
     return scrape_rules.mistakes_of(at.obj, at)

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 import promql_parser as ast
 
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import exporters, promql, selector_rules
 from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import MIRRORED, Series
@@ -16,7 +15,9 @@ from pytest_k8sha.systems.prometheus.series import MIRRORED, Series
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+
 
 RATES = frozenset({"rate", "irate", "increase", "resets"})
 ABSENT = frozenset({"absent", "absent_over_time"})
@@ -42,9 +43,9 @@ _NO_LABELS = Series(only=frozenset(), is_conditional=False, is_never_empty=True)
 class Analysis:
     """Collects the mistakes of the expression at ``at``. ``recorded`` are the names of the known recording rules."""
 
-    at: Location
+    at: FieldPath
     recorded: Collection[str] = ()
-    mistakes: list[Mistake] = field(default_factory=list)
+    mistakes: list[Finding] = field(default_factory=list)
 
     def series(self, node: ast.Expr) -> Series:
         if isinstance(node, ast.VectorSelector):
@@ -92,7 +93,7 @@ class Analysis:
         name = promql.metric_name(argument.vector_selector) if isinstance(argument, ast.MatrixSelector) else ""
         if function != "resets" and (metric := exporters.describe(name)) and not metric.is_counter:
             message = f"{function}() takes each decrease of the gauge {name} for a counter reset"
-            self.mistakes.append(Mistake(UNRELIABLE, "rate-of-gauge", self.at, message, "use delta() or deriv()"))
+            self.mistakes.append(UNRELIABLE.failed("rate-of-gauge", self.at, message, "use delta() or deriv()"))
 
     def _check_cgroups(self, node: ast.AggregateExpr, series: Series) -> None:
         """The kubelet has a series for each container, and one without a container for the whole pod."""
@@ -106,17 +107,17 @@ class Analysis:
             if name in _PER_CGROUP and not is_selective and all(map(result.lacks, _CGROUP_LABELS)):
                 message = f"the sum counts each container twice or more: {name} also has series for whole pods"
                 remedy = 'add the matcher container!="", and check the threshold, since the value drops'
-                self.mistakes.append(Mistake(UNRELIABLE, "containers-counted-twice", self.at, message, remedy))
+                self.mistakes.append(UNRELIABLE.failed("containers-counted-twice", self.at, message, remedy))
 
     def _check_histogram(self, node: ast.Call, quantile: Series, buckets: Series) -> None:
         if quantile.low > 1:
             message = f"histogram_quantile({quantile.low:g}, …) is always +Inf: a quantile is between 0 and 1"
-            self.mistakes.append(Mistake(UNRELIABLE, "quantile-range", self.at, message, "write 0.99 for 99%", "error"))
+            self.mistakes.append(UNRELIABLE.failed("quantile-range", self.at, message, "write 0.99 for 99%", "error"))
         names = [promql.metric_name(selector) for selector in promql.selectors(node.args[1])]
         if buckets.lacks("le") and names and all(name.endswith("_bucket") for name in names):
             message = "histogram_quantile() returns nothing, because the aggregation inside it drops the label le"
             remedy = "keep le, as in sum by (le)"
-            self.mistakes.append(Mistake(NEVER, "histogram-without-le", self.at, message, remedy, "warning"))
+            self.mistakes.append(NEVER.failed("histogram-without-le", self.at, message, remedy, "warning"))
 
     def _binary(self, node: ast.BinaryExpr, left: Series, right: Series) -> Series:
         operator, modifier = str(node.op), node.modifier
@@ -156,7 +157,7 @@ class Analysis:
             remedy = "count() of no series returns nothing, not 0; use absent()"
         elif left.high == 0 and "sum" in aggregations:
             remedy = "use count(), because sum() adds the zeros"
-        self.mistakes.append(Mistake(NEVER, "impossible-comparison", self.at, message, remedy))
+        self.mistakes.append(NEVER.failed("impossible-comparison", self.at, message, remedy))
 
     def _is_same(self, node: ast.BinaryExpr) -> bool:
         """Whether both sides are the same series, matched on all labels."""
@@ -196,7 +197,7 @@ class Analysis:
         if extra and str(node.op) not in {"and", "unless"}:
             message = f"the rule fails as soon as two series on one side of {node.op} differ only in {', '.join(extra)}"
             remedy = f"aggregate that side, as in min without ({', '.join(extra)}) (…), or match on these labels too"
-            self.mistakes.append(Mistake(UNRELIABLE, "duplicate-series", self.at, message, remedy))
+            self.mistakes.append(UNRELIABLE.failed("duplicate-series", self.at, message, remedy))
         return replace(result, is_conditional=left.is_conditional or right.is_conditional, is_never_empty=False)
 
     def _check_partners(self, operator: str, left: Series, right: Series, is_compared: Callable[[str], bool]) -> None:
@@ -224,7 +225,7 @@ class Analysis:
                 message = f"no series on the left of {operator} matches one on the right: {reason}"
                 remedy = f"leave {differing} out of the matching: name the shared labels in on (…), or use ignoring (…)"
                 severity = NEVER.severity if is_certain else "warning"
-                self.mistakes.append(Mistake(NEVER, "vectors-never-match", self.at, message, remedy, severity))
+                self.mistakes.append(NEVER.failed("vectors-never-match", self.at, message, remedy, severity))
                 return
 
 

@@ -8,14 +8,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.lint.engine.structure import nearest
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import promql
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from pytest_k8sha.rules.lint.engine.finding import Rule
-    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
     from pytest_k8sha.rules.workloads.objects import Object
 
 _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
@@ -44,7 +43,7 @@ def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:
     return [(i, item) for i, item in enumerate(items) if isinstance(item, dict)] if isinstance(items, list) else []
 
 
-def check(value: Object, part: str, at: Location, rule: Rule) -> Iterator[Mistake]:
+def check(value: Object, part: str, at: FieldPath, rule: Rule) -> Iterator[Finding]:
     """An unknown field may belong to a newer version, so it is an error only if it is another spelling of a field."""
     types = types_by_part()[part]
     for name, below in value.items():
@@ -53,11 +52,11 @@ def check(value: Object, part: str, at: Location, rule: Rule) -> Iterator[Mistak
             is_misspelled = near is not None and _letters(near) == _letters(name)
             remedy = f"write {near}" if is_misspelled else f"remove it{f', or write {near}' if near else ''}"
             message = f"{name} is not a field of a {part}"
-            yield Mistake(rule, "unknown-field", at / name, message, remedy, "error" if is_misspelled else "warning")
+            yield rule.failed("unknown-field", at / name, message, remedy, "error" if is_misspelled else "warning")
         elif below is not None and types.get(name) in _TYPES:
             expected, is_valid = _TYPES[types[name]]
             if not is_valid(below):
-                yield Mistake(rule, "wrong-type", at / name, f"{name} is not {expected}", f"write {expected}")
+                yield rule.failed("wrong-type", at / name, f"{name} is not {expected}", f"write {expected}")
 
 
 def _letters(name: str) -> str:

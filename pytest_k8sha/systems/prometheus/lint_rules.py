@@ -10,12 +10,12 @@ from pytest_k8sha.systems.prometheus import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 
-def _mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def _mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import operator_rules as rules  # loads the PromQL parser
 
     if obj["kind"] in {"Prometheus", "ThanosRuler"}:

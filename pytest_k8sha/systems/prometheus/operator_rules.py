@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.prometheus import GROUP, fields, rule_groups, scrape_rules
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUSED
@@ -15,6 +15,7 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -56,24 +57,24 @@ def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
     return ""
 
 
-def selection(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def selection(obj: Object, scope: Scope) -> Iterator[Finding]:
     reasons = [why_not_selected(server, obj, scope) for server in servers_for(obj, scope)]
-    at = Location(obj, ("metadata", "name"))
+    at = FieldPath(obj, ("metadata", "name"))
     if reasons and all(reasons):
         remedy = "give it the labels and the namespace that a server selects"
-        yield Mistake(UNUSED, "not-selected", at, f"no server loads it: {'; '.join(reasons[:3])}", remedy)
+        yield UNUSED.failed("not-selected", at, f"no server loads it: {'; '.join(reasons[:3])}", remedy)
     elif not reasons and obj["kind"] == "PrometheusRule" and not labels_of(obj):
         namespace = obj["metadata"]["namespace"]
         for monitor in scope.by_name(GROUP, "ServiceMonitor", namespace).values():
             if keys := sorted({"prometheus", "release"} & labels_of(monitor).keys()):
                 message = f"it has no labels, but ServiceMonitor {monitor['metadata']['name']} has {keys[0]}"
                 remedy = "add the labels that the ruleSelector of your Prometheus needs"
-                yield Mistake(UNUSED, "selector-label-missing", at, message, remedy, "note")
+                yield UNUSED.failed("selector-label-missing", at, message, remedy, "note")
                 return
 
 
-def rule_mistakes(obj: Object, scope: Scope) -> Iterator[Mistake]:
-    return rule_groups.mistakes_of(obj.get("spec") or {}, Location(obj, ("spec",)), scope)
+def rule_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
+    return rule_groups.mistakes_of(obj.get("spec") or {}, FieldPath(obj, ("spec",)), scope)
 
 
 def has_alerts(obj: Object) -> bool:
@@ -81,9 +82,9 @@ def has_alerts(obj: Object) -> bool:
     return any(rule.get("alert") for _, group in groups for _, rule in mappings(group, "rules"))
 
 
-def server_mistakes(server: Object, scope: Scope) -> Iterator[Mistake]:
+def server_mistakes(server: Object, scope: Scope) -> Iterator[Finding]:
     """Checks a Prometheus or a ThanosRuler."""
-    spec, at = server.get("spec") or {}, Location(server, ("spec",))
+    spec, at = server.get("spec") or {}, FieldPath(server, ("spec",))
     yield from fields.check(spec, server["kind"], at, INVALID_CONFIGURATION)
     paths = _ALERTMANAGERS[server["kind"]]
     if spec.get("ruleSelector") is not None and not any(value_at(spec, path) for path in paths):
@@ -91,7 +92,7 @@ def server_mistakes(server: Object, scope: Scope) -> Iterator[Mistake]:
         if not rules or any(map(has_alerts, rules)):
             message = "it selects rules but names no Alertmanager, so their alerts reach no receiver"
             remedy, severity = f"add spec.{paths[0]}", UNUSED.severity if rules else "note"
-            yield Mistake(UNUSED, "no-alertmanager", at / "ruleSelector", message, remedy, severity)
+            yield UNUSED.failed("no-alertmanager", at / "ruleSelector", message, remedy, severity)
     yield from scrape_rules.timeout(spec.get("scrapeInterval", "30s"), spec.get("scrapeTimeout"), at / "scrapeTimeout")
     labels = list(spec.get("externalLabels") or {})
     if spec.get("prometheusExternalLabelName") != "":
@@ -100,17 +101,17 @@ def server_mistakes(server: Object, scope: Scope) -> Iterator[Mistake]:
         yield from scrape_rules.remote_read(source, "filterExternalLabels", labels, at / "remoteRead" / index)
 
 
-def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at, kind = monitor.get("spec") or {}, Location(monitor, ("spec",)), monitor["kind"]
+def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at, kind = monitor.get("spec") or {}, FieldPath(monitor, ("spec",)), monitor["kind"]
     key = "endpoints" if kind == "ServiceMonitor" else "podMetricsEndpoints"
     yield from fields.check(spec, kind, at, INVALID_CONFIGURATION)
     for name in ("selector", key) if kind == "ServiceMonitor" else ("selector",):
         if name not in spec:
             message = f"spec.{name} is missing, so the API server rejects the object unless a patch adds it"
-            yield Mistake(INVALID_CONFIGURATION, "missing-field", at, message, f"write spec.{name}", "warning")
+            yield INVALID_CONFIGURATION.failed("missing-field", at, message, f"write spec.{name}", "warning")
     if stray := sorted((spec.get("selector") or {}).keys() - {"matchLabels", "matchExpressions"}):
         message, remedy = f"{stray[0]} is not a field of a selector", "put the labels under matchLabels"
-        yield Mistake(INVALID_CONFIGURATION, "unknown-field", at / "selector", message, remedy)
+        yield INVALID_CONFIGURATION.failed("unknown-field", at / "selector", message, remedy)
     ports = target_ports(monitor, scope)
     for index, endpoint in mappings(spec, key):
         location, port = at / key / index, endpoint.get("port")
@@ -125,11 +126,11 @@ def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Mistake]:
             yield from scrape_rules.federation(endpoint, "honorLabels", location)
         if isinstance(port, int):
             message, remedy = "port takes the name of a port, not its number", "name the port, and write that name"
-            yield Mistake(INVALID_CONFIGURATION, "wrong-type", location / "port", message, remedy)
+            yield INVALID_CONFIGURATION.failed("wrong-type", location / "port", message, remedy)
         elif port and ports is not None and port not in ports and not _INJECTED_PORT.fullmatch(port):
             targets = "Service" if kind == "ServiceMonitor" else "pod template"
             remedy = f"write one of {', '.join(sorted(ports))}" if ports else f"give the {targets}'s port that name"
-            yield Mistake(UNUSED, "unknown-port", location / "port", f"no selected {targets} has a port {port}", remedy)
+            yield UNUSED.failed("unknown-port", location / "port", f"no selected {targets} has a port {port}", remedy)
 
 
 def target_ports(monitor: Object, scope: Scope) -> set[str] | None:

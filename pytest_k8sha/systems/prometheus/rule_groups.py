@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import promql_parser as ast
 
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import alert_rules, exporters, fields, promql, templates
 from pytest_k8sha.systems.prometheus.expression_rules import RATES, Analysis
 from pytest_k8sha.systems.prometheus.fields import mappings
@@ -18,8 +17,9 @@ from pytest_k8sha.systems.prometheus.rule_context import context_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
 
@@ -27,7 +27,7 @@ LOOKBACK = 300
 """Seconds for which a query still sees the last sample of a series."""
 
 
-def mistakes_of(document: Any, at: Location, scope: Scope) -> Iterator[Mistake]:
+def mistakes_of(document: Any, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """``document`` has the key ``groups``. ``at`` has a path if it is the spec of a PrometheusRule."""
     context = context_of(scope)
     if not at.path:
@@ -39,32 +39,32 @@ def mistakes_of(document: Any, at: Location, scope: Scope) -> Iterator[Mistake]:
         yield from fields.check(group, "rule group", location, INVALID_RULE)
         if not name or name in names:
             message = f"two groups have the name {name}" if name else "the group has no name"
-            yield Mistake(INVALID_RULE, "group-name", location, message, "give each group its own name")
+            yield INVALID_RULE.failed("group-name", location, message, "give each group its own name")
         names.add(name)
         interval = promql.seconds(group.get("interval")) or 0
         for number, rule in mappings(group, "rules"):
             title = f"alert {rule['alert']}" if rule.get("alert") else f"rule {rule.get('record') or number + 1}"
             for mistake in _rule(rule, interval, context, location / "rules" / number):
-                yield replace(mistake, message=f"{title}: {mistake.message}")
+                yield replace(mistake, seen=f"{title}: {mistake.seen}")
 
 
-def _rule(rule: Object, interval: float, context: RuleContext, at: Location) -> Iterator[Mistake]:
+def _rule(rule: Object, interval: float, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
     yield from _structure(rule, at)
     try:
         root = promql.parse(str(rule.get("expr", "")))
     except promql.UnsupportedExpression as reason:
-        yield Mistake(NOT_ANALYZED, "not-analyzed", at / "expr", f"not analyzed: {reason}", NOT_ANALYZED.remedy)
+        yield NOT_ANALYZED.failed("not-analyzed", at / "expr", f"not analyzed: {reason}")
         return
     except promql.InvalidExpression as reason:
         remedy = "correct the expression"
         if "in label matching, expected string" in str(reason):
             remedy = "compare the label with a quoted string; a matcher cannot compare two labels"
         message = f"the expression is not valid PromQL, so no rule of this file or object is loaded: {reason}"
-        yield Mistake(INVALID_RULE, "invalid-promql", at / "expr", message, remedy)
+        yield INVALID_RULE.failed("invalid-promql", at / "expr", message, remedy)
         return
     if not promql.is_instant(root):
         message = "each evaluation fails, because the result is not an instant vector or a number"
-        yield Mistake(INVALID_RULE, "result-type", at / "expr", message, "apply a function such as rate() to the range")
+        yield INVALID_RULE.failed("result-type", at / "expr", message, "apply a function such as rate() to the range")
         return
     # An expression that has a removed metric and its successor is written for both versions of the exporter.
     names = {promql.metric_name(selector) for selector in promql.selectors(root)}
@@ -78,50 +78,50 @@ def _rule(rule: Object, interval: float, context: RuleContext, at: Location) -> 
         yield from alert_rules.mistakes_of(rule, root, series, context, at)
 
 
-def _structure(rule: Object, at: Location) -> Iterator[Mistake]:
+def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
     yield from fields.check(rule, "rule", at, INVALID_RULE)
     if bool(rule.get("alert")) == bool(rule.get("record")):
-        yield Mistake(INVALID_RULE, "rule-type", at, "a rule needs exactly one of alert and record", "set one of them")
+        yield INVALID_RULE.failed("rule-type", at, "a rule needs exactly one of alert and record", "set one of them")
     elif rule.get("record"):
         for key in ("for", "keep_firing_for", "annotations"):
             if rule.get(key) and promql.seconds(rule[key]) != 0:
-                yield Mistake(INVALID_RULE, "alert-field", at / key, f"a recording rule cannot have {key}", "remove it")
+                yield INVALID_RULE.failed("alert-field", at / key, f"a recording rule cannot have {key}", "remove it")
         if not re.fullmatch(r"[A-Za-z_:][\w:]*", name := str(rule["record"]), re.ASCII):
             message, is_fatal = "the name is not a valid metric name", "{" in name or "}" in name
             message += "" if is_fatal else " before Prometheus 3"
             remedy = "use only letters, digits, underscores and colons"
-            yield Mistake(INVALID_RULE, "metric-name", at / "record", message, remedy, None if is_fatal else "warning")
+            yield INVALID_RULE.failed("metric-name", at / "record", message, remedy, None if is_fatal else "warning")
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
             location = at / section / key
             if at.path[0] == "spec" and not isinstance(text, str):
-                yield Mistake(INVALID_RULE, "wrong-type", location, f"the value of {key} is not a string", "quote it")
+                yield INVALID_RULE.failed("wrong-type", location, f"the value of {key} is not a string", "quote it")
             elif rule.get("alert") and (problem := templates.syntax_problem(str(text))):
                 remedy = "remove the backslash" if problem.startswith("\\") else "correct the template"
-                yield Mistake(INVALID_RULE, "invalid-template", location, f"the template is invalid: {problem}", remedy)
+                yield INVALID_RULE.failed("invalid-template", location, f"the template is invalid: {problem}", remedy)
             if not re.fullmatch(r"[A-Za-z_]\w*", key, re.ASCII):
                 message, remedy = (
                     f"{key} is not a valid name before Prometheus 3",
                     "use letters, digits and underscores",
                 )
-                yield Mistake(INVALID_RULE, "label-name", location, message, remedy, "warning")
+                yield INVALID_RULE.failed("label-name", location, message, remedy, "warning")
 
 
-def _gaps(rule: Object, root: ast.Expr, interval: float, at: Location) -> Iterator[Mistake]:
+def _gaps(rule: Object, root: ast.Expr, interval: float, at: FieldPath) -> Iterator[Finding]:
     if rule.get("record") and interval > LOOKBACK:
         message = f"its group runs every {interval:g} s, but an instant query sees a sample for only {LOOKBACK} s"
         remedy = "set the interval of the group to 2m or less, or read the series with last_over_time()"
-        yield Mistake(UNRELIABLE, "recorded-too-rarely", at / "record", message, remedy)
+        yield UNRELIABLE.failed("recorded-too-rarely", at / "record", message, remedy)
         return
     calls = (node for node in promql.walk(root) if isinstance(node, ast.Call) and node.func.name in RATES)
     windows = [call.args[0].range.total_seconds() for call in calls if isinstance(call.args[0], ast.MatrixSelector)]
     if windows and max(windows) < interval:
         message = f"its group runs every {interval:g} s, but the rule looks at only the last {max(windows):g} s"
         remedy = "make the range at least as long as the interval of the group"
-        yield Mistake(UNRELIABLE, "range-shorter-than-interval", at / "expr", message, remedy)
+        yield UNRELIABLE.failed("range-shorter-than-interval", at / "expr", message, remedy)
 
 
-def _quota_ratio(root: ast.Expr, at: Location) -> Iterator[Mistake]:
+def _quota_ratio(root: ast.Expr, at: FieldPath) -> Iterator[Finding]:
     for node in promql.walk(root):
         if isinstance(node, ast.BinaryExpr) and str(node.op) == "/":
             used, hard = ({promql.metric_name(s) for s in promql.selectors(side)} for side in (node.lhs, node.rhs))
@@ -131,4 +131,4 @@ def _quota_ratio(root: ast.Expr, at: Location) -> Iterator[Mistake]:
                     "usage, and leaves out completed pods"
                 )
                 remedy = 'to watch the quota, divide kube_resourcequota{type="used"} by type="hard", ignoring (type)'
-                yield Mistake(UNRELIABLE, "usage-is-not-quota", at, message, remedy, "note")
+                yield UNRELIABLE.failed("usage-is-not-quota", at, message, remedy, "note")

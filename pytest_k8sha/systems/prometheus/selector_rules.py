@@ -6,7 +6,6 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import Series
@@ -16,7 +15,8 @@ if TYPE_CHECKING:
 
     from promql_parser import VectorSelector
 
-    from pytest_k8sha.rules.lint.mistakes import Location
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 _NAMES = re.compile(r"job|instance|cluster|namespace|pod|container|node|deployment|statefulset|phase|code|status")
 """Labels whose values never contain the characters of a pattern, unlike a path or a host."""
@@ -47,11 +47,11 @@ def series_of(selector: VectorSelector, recorded: Collection[str]) -> Series:
     )
 
 
-def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: Location) -> Iterator[Mistake]:
+def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: FieldPath) -> Iterator[Finding]:
     name, matchers = promql.metric_name(selector), promql.matchers(selector)
     metric = None if name in recorded else exporters.describe(name)
     if name not in recorded and (missing := exporters.not_exported(name)):
-        yield Mistake(NEVER, "metric-not-exported", at, f"{name} selects nothing: {missing[0]}", missing[1], "warning")
+        yield NEVER.failed("metric-not-exported", at, f"{name} selects nothing: {missing[0]}", missing[1], "warning")
     by_label: dict[str, set[tuple[str, str]]] = {}
     for label, operator, value in matchers:
         by_label.setdefault(label, set()).add((operator, value))
@@ -64,20 +64,20 @@ def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: Locatio
             effect = "matches no series" if operator == "=" else "excludes no series"
             message = f"{text} {effect}: {operator} compares the text literally"
             remedy = f'write {label}{operator[0]}~"{regex}"'
-            yield Mistake(NEVER, "pattern-in-equality", at, message, remedy, None if is_name else "warning")
+            yield NEVER.failed("pattern-in-equality", at, message, remedy, None if is_name else "warning")
         elif operator in {"=~", "!~"} and re.search(r"\w[-_]\*(?:$|\|)", value):
             message = f"{text} is a regular expression, in which * repeats only the character before it"
             remedy = 'write {}{}"{}"'.format(label, operator, re.sub(r"(?<=[-_])\*", ".*", shown))
-            yield Mistake(NEVER if operator == "=~" else UNRELIABLE, "glob-in-regex", at, message, remedy, "warning")
+            yield (NEVER if operator == "=~" else UNRELIABLE).failed("glob-in-regex", at, message, remedy, "warning")
         elif operator == "=" and any(promql.accepts(*other, value) is False for other in by_label[label]):
             message = f"{text} contradicts another matcher for {label}, and a series must satisfy all of them"
-            yield Mistake(NEVER, "contradictory-matchers", at, message, f'list alternatives as {label}=~"a|b"')
+            yield NEVER.failed("contradictory-matchers", at, message, f'list alternatives as {label}=~"a|b"')
             return
         elif metric is None or promql.accepts(operator, value, "") is not False:
             continue
         elif (values := metric.values.get(label)) and all(promql.accepts(operator, value, v) is False for v in values):
             message = f"{text} matches no series of {name}"
-            yield Mistake(NEVER, "unknown-label-value", at, message, f"use one of {', '.join(values)}")
+            yield NEVER.failed("unknown-label-value", at, message, f"use one of {', '.join(values)}")
         elif label in metric.lacks.split() or (label.startswith("label_") and name.startswith("kube_")):
             message = f"{text} matches nothing unless relabeling adds {label}: {name} has no such label"
             remedy = (
@@ -85,4 +85,4 @@ def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: Locatio
                 if label in {"pod_name", "container_name"}
                 else f"join {name} with a metric that has {label}"
             )
-            yield Mistake(NEVER, "unknown-label", at, message, remedy, "warning")
+            yield NEVER.failed("unknown-label", at, message, remedy, "warning")

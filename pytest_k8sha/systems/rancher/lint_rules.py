@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.rancher import GROUP
@@ -14,33 +14,36 @@ from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 _SUBJECTS = (("userName", "userPrincipalName"), ("groupName", "groupPrincipalName"), ("serviceAccount",))
 
 
-def _namespace(namespace: Object, _: Scope) -> Iterator[Mistake]:
+def _namespace(namespace: Object, _: Scope) -> Iterator[Finding]:
     if PROJECT not in {*annotations_of(namespace), *labels_of(namespace)}:
         return
     from pytest_k8sha.systems.rancher.checks import project_id_problems  # too slow to import for every file
 
-    at = Location(namespace, ("metadata", "annotations" if PROJECT in annotations_of(namespace) else "labels", PROJECT))
+    at = FieldPath(
+        namespace, ("metadata", "annotations" if PROJECT in annotations_of(namespace) else "labels", PROJECT)
+    )
     for problem in project_id_problems(namespace):
-        yield Mistake(HIERARCHY, problem.code, at, str(problem), problem.remedy, "warning")
+        yield HIERARCHY.failed(problem.code, at, str(problem), problem.remedy, "warning")
 
 
-def _member(binding: Object, _: Scope) -> Iterator[Mistake]:
+def _member(binding: Object, _: Scope) -> Iterator[Finding]:
     project = binding.get("projectName", "")
     if "$" not in project and not all(project.partition(":")):
         message = "Rancher rejects a projectName without its cluster"
-        yield Mistake(
-            HIERARCHY, "project-id-incomplete", Location(binding, ("projectName",)), message, "write CLUSTER:PROJECT"
+        yield HIERARCHY.failed(
+            "project-id-incomplete", FieldPath(binding, ("projectName",)), message, "write CLUSTER:PROJECT"
         )
     if sum(any(map(binding.get, fields)) for fields in _SUBJECTS) != 1:
         message = "Rancher rejects a binding unless it has exactly one user, group or service account"
-        at = Location(binding, ("metadata", "name"))
-        yield Mistake(HIERARCHY, "not-one-subject", at, message, "write one binding for each subject")
+        at = FieldPath(binding, ("metadata", "name"))
+        yield HIERARCHY.failed("not-one-subject", at, message, "write one binding for each subject")
 
 
 LINT_RULES = [LintRules(objects={("", "Namespace"): _namespace, (GROUP, "ProjectRoleTemplateBinding"): _member})]

@@ -6,12 +6,14 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -20,12 +22,11 @@ OLDEST_CEPH = 19
 """The oldest major version that the newest supported Rook runs."""
 
 
-def _cluster(cluster: Object, _: Scope) -> Iterator[Mistake]:
-    at = Location(cluster, ("spec",))
+def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
+    at = FieldPath(cluster, ("spec",))
     if "pgHealthCheckTimeout" in (value_at(cluster, "spec.disruptionManagement") or {}):
         location = at / "disruptionManagement" / "pgHealthCheckTimeout"
-        yield Mistake(
-            IGNORED,
+        yield IGNORED.failed(
             "removed-setting:pgHealthCheckTimeout",
             location,
             "Rook no longer implements this field",
@@ -36,10 +37,10 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Mistake]:
     if version and int(version[1]) < OLDEST_CEPH - 1:  # the release before that still runs under recent operators
         message = f"Rook 1.19 and later need at least Ceph {OLDEST_CEPH}, and do not start Ceph {version[1]}"
         remedy = "use a release that your operator supports; upgrade a running cluster as Rook's guide describes"
-        yield Mistake(VERSIONS, "old-ceph", at / "cephVersion" / "image", message, remedy, "warning")
+        yield VERSIONS.failed("old-ceph", at / "cephVersion" / "image", message, remedy, "warning")
 
 
-def _pool(pool: Object, scope: Scope) -> Iterator[Mistake]:
+def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     """Compares the hosts that a pool needs with those of a cluster that lists its nodes."""
     spec = pool.get("spec") or {}
     chunks = sum(value_at(spec, f"erasureCoded.{name}") or 0 for name in ("dataChunks", "codingChunks"))
@@ -50,26 +51,26 @@ def _pool(pool: Object, scope: Scope) -> Iterator[Mistake]:
         nodes, needed = len(storage.get("nodes") or []) if is_listed else 0, chunks or copies
         if 0 < nodes < needed and spec.get("failureDomain", "host") == "host":
             message = f"it needs {needed} hosts, but CephCluster {cluster['metadata']['name']} stores data on {nodes}"
-            location = Location(pool, ("spec", "erasureCoded" if chunks else "replicated"))
-            yield Mistake(
-                STORAGE, "few-hosts", location, message, "add nodes to spec.storage.nodes of the CephCluster", "error"
+            location = FieldPath(pool, ("spec", "erasureCoded" if chunks else "replicated"))
+            yield STORAGE.failed(
+                "few-hosts", location, message, "add nodes to spec.storage.nodes of the CephCluster", "error"
             )
 
 
-def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Mistake]:
+def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
     if not storage_class["provisioner"].endswith(".rbd.csi.ceph.com"):  # Rook puts its operator's namespace first
         return
-    parameters, at = storage_class.get("parameters") or {}, Location(storage_class, ("parameters",))
+    parameters, at = storage_class.get("parameters") or {}, FieldPath(storage_class, ("parameters",))
     namespace, name = parameters.get("clusterID", ""), parameters.get("pool")
     pools = scope.by_name(GROUP, "CephBlockPool", namespace)
     by_name = {value_at(pool, "spec.name") or key: pool for key, pool in pools.items()}
     if name in by_name and value_at(by_name[name], "spec.erasureCoded.dataChunks"):
         message = f"pool {name} is erasure coded, and cannot hold the metadata of RBD images"
         remedy = f"set dataPool: {name}, and name a replicated pool in pool"
-        yield Mistake(STORAGE, "erasure-coded-metadata", at / "pool", message, remedy, "error")
+        yield STORAGE.failed("erasure-coded-metadata", at / "pool", message, remedy, "error")
     elif name and pools and name not in by_name and scope.by_name(GROUP, "CephCluster", namespace):
         message = f"no CephBlockPool of the cluster in {namespace} is named {name}"
-        yield Mistake(STORAGE, "unknown-pool", at / "pool", message, f"write one of {', '.join(sorted(by_name))}")
+        yield STORAGE.failed("unknown-pool", at / "pool", message, f"write one of {', '.join(sorted(by_name))}")
 
 
 LINT_RULES = [

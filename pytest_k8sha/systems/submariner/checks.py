@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.address_ranges import AddressRange
 from pytest_k8sha.rules.catalogue import check
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 GATEWAYS = [f"kind:gateways.{GROUP}"]
+_ALL_GATEWAYS = ObjectRef.for_name("gateways of Submariner")
 GLOBALNET_RANGE = "242.0.0.0/8"
 STALE_AFTER = 3600.0
 """Seconds. A gateway reports every 5 s; the margin is for clock skew, and for a list from earlier in the run."""
@@ -36,6 +38,10 @@ def _staleness(gateway: Object) -> str:
     updated = annotations_of(gateway).get("update-timestamp", "")
     is_stale = updated.isdecimal() and clock.wall().timestamp() - float(updated) > STALE_AFTER
     return "it has not updated its status for more than an hour" if is_stale else ""
+
+
+def _without_namespace(gateway: Object) -> ObjectRef:
+    return ObjectRef("Gateway", name_of(gateway), api_version=gateway.get("apiVersion", ""))
 
 
 def _with_status(gateways: list[Object], status: str) -> list[Object]:
@@ -58,13 +64,13 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     for gateway in gateways:
         failure = _staleness(gateway) or redact_text(value_at(gateway, "status.statusFailure"))
         state = failure or f"it is {value_at(gateway, 'status.haStatus')}"
-        judge.that(not failure, f"Gateway {name_of(gateway)}", seen=state, code="gateway-failed")
+        judge.that(not failure, _without_namespace(gateway), seen=state, code="gateway-failed")
     active, passive = (len(_with_status(gateways, status)) for status in ("active", "passive"))
     judge.that(
         active == 1 and passive > 0,
-        "gateways of Submariner",
+        _ALL_GATEWAYS,
         seen=f"{active} active and {passive} passive",
-        code="no-standby" if active == 1 else "several-active" if active else "no-active",
+        code={0: "no-active", 1: "no-standby"}.get(active, "several-active"),
     )
 
 
@@ -85,7 +91,7 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
     for obj in clusters:
         judge_mistakes(judge, obj, cluster_mistakes(obj, scope))
     if gateways and not _with_status(gateways, "active"):
-        judge.bad("gateways of Submariner", seen="none is active, so there is no tunnel", code="no-active")
+        judge.bad(_ALL_GATEWAYS, seen="none is active, so there is no tunnel", code="no-active")
     for gateway in _with_status(gateways, "active")[:1]:
         namespace, status = gateway["metadata"]["namespace"], gateway["status"]
         members, endpoints = (
@@ -95,7 +101,7 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
         connections = {entry["endpoint"]["cluster_id"]: entry for entry in status.get("connections") or ()}
         peers = {*members, *endpoints, *connections} - {status["localEndpoint"]["cluster_id"]}
         if not peers:
-            judge.unsure(f"Gateway {name_of(gateway)}", "it knows no other cluster; check its access to the broker")
+            judge.unsure(_without_namespace(gateway), "it knows no other cluster; check its access to the broker")
         for peer in sorted(peers):
             absent = (
                 "the gateway has no connection to it" if peer in endpoints else "that cluster has no active gateway"
@@ -104,7 +110,7 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
             reason = redact_text(connection.get("statusMessage")) if peer in connections else absent
             judge.that(
                 connection["status"] == "connected",
-                f"connection to cluster {peer}",
+                ObjectRef.for_name(f"connection to cluster {peer}"),
                 seen=f"{connection['status']}: {reason}".removesuffix(": "),
                 code="not-connected",
             )

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import RANGES
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.submariner import GROUP
@@ -15,19 +15,19 @@ from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, ro
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 
-def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Mistake]:
+def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Finding]:
     """Compares a Cluster with those before it in its namespace."""
     for name, other in scope.by_name(GROUP, "Cluster", cluster["metadata"]["namespace"]).items():
         overlaps = overlaps_between(ranges_of(cluster), ranges_of(other), [*routed(cluster), *routed(other)])
         for entry, other_entry in overlaps[:1] if name < name_of(cluster) else ():
-            yield Mistake(
-                RANGES,
+            yield RANGES.failed(
                 f"clusters-overlap:{name}",
-                Location(cluster, ("spec", FIELDS[entry.purpose])),
+                FieldPath(cluster, ("spec", FIELDS[entry.purpose])),
                 f"its {NOUNS[entry.purpose]} {entry.value} overlaps the {other_entry}",
                 "use separate ranges, or deploy the broker with Globalnet and join the clusters again",
             )

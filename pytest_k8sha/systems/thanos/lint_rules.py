@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core import durations
-from pytest_k8sha.rules.lint.engine.finding import Rule
-from pytest_k8sha.rules.lint.mistakes import Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import Image, LintRules
 from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER, PAGE
 from pytest_k8sha.systems.thanos import GROUP
@@ -17,8 +16,8 @@ from pytest_k8sha.systems.thanos import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
-    from pytest_k8sha.rules.lint.mistakes import Location
 
 DOES_NOT_START = Rule(
     "LNT-074",
@@ -56,7 +55,7 @@ _SERVICE = re.compile(r"([\w-]+)(?:\.([\w-]+)(?:\.svc(?:\.cluster\.local)?)?)?:\
 class _Flag:
     name: str
     value: str
-    at: Location
+    at: FieldPath
 
 
 def _command_line(container: Container) -> tuple[str, list[_Flag]]:
@@ -78,67 +77,65 @@ def _command_line(container: Container) -> tuple[str, list[_Flag]]:
     return arguments[0][0], flags
 
 
-def _mistakes(container: Container) -> Iterator[Mistake]:
+def _mistakes(container: Container) -> Iterator[Finding]:
     command, flags = _command_line(container)
     names, at = {flag.name for flag in flags}, container.location / ("args" if "args" in container.spec else "command")
     if command in _REQUIRED and names.isdisjoint(_REQUIRED[command]):
         required = "query" if command == "rule" else "objstore.config-file"
-        yield Mistake(DOES_NOT_START, "missing-flag", at, f"thanos {command} needs --{required}", f"add --{required}")
+        yield DOES_NOT_START.failed("missing-flag", at, f"thanos {command} needs --{required}", f"add --{required}")
     if command == "query":
         yield from _query(container, flags, at)
     elif command == "compact":
         yield from _compact(container, flags, at)
     elif command == "receive" and "label" not in names and container.version >= (0, 18):
         remedy = 'add --label=receive_replica="$(POD_NAME)", and define the variable POD_NAME'
-        yield Mistake(DOES_NOT_START, "missing-flag", at, "thanos receive needs an external label", remedy)
+        yield DOES_NOT_START.failed("missing-flag", at, "thanos receive needs an external label", remedy)
     elif command == "rule" and not any(name.startswith("alertmanagers.") for name in names):
         message = "it names no Alertmanager, so its alerts reach no receiver"
         remedy = "add --alertmanagers.url, unless it has only recording rules"
-        yield Mistake(INCOMPLETE, "no-alertmanager", at, message, remedy, "note")
+        yield INCOMPLETE.failed("no-alertmanager", at, message, remedy, "note")
     for flag in flags if command in {"rule", "receive"} else ():
         if flag.name == "label" and not re.fullmatch(r'[^=]+=(".*"|`.*`|\$\(.*)|\$\(.*', flag.value):
             message, remedy = "the value of --label is not in double quotes", 'write --label=NAME="VALUE"'
-            yield Mistake(DOES_NOT_START, "label-not-quoted", flag.at, message, remedy)
+            yield DOES_NOT_START.failed("label-not-quoted", flag.at, message, remedy)
 
 
-def _query(container: Container, flags: list[_Flag], at: Location) -> Iterator[Mistake]:
+def _query(container: Container, flags: list[_Flag], at: FieldPath) -> Iterator[Finding]:
     names, pod = {flag.name for flag in flags}, container.pod
     if removed := next((flag for flag in flags if flag.name in REMOVED), None):
         message, remedy = f"Thanos v0.38 removed --{removed.name}", f"write --{REMOVED[removed.name]}"
         if container.version >= REMOVED_IN:
-            yield Mistake(DOES_NOT_START, "removed-flag", removed.at, message, remedy)
+            yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy)
         elif container.version >= (0, 24) or not container.version:  # older versions lack the replacement
-            yield Mistake(
-                DOES_NOT_START, "removed-flag", removed.at, f"{message}: an upgrade will fail", remedy, "warning"
+            yield DOES_NOT_START.failed(
+                "removed-flag", removed.at, f"{message}: an upgrade will fail", remedy, "warning"
             )
     endpoints = [flag for flag in flags if flag.name in {"store", "store-strict", "endpoint", "endpoint-strict"}]
     if not endpoints and not any(name.startswith(("endpoint-group", "endpoint.sd", "store.sd-f")) for name in names):
-        yield Mistake(INCOMPLETE, "no-endpoints", at, "it has no endpoint, so every query is empty", "add --endpoint")
+        yield INCOMPLETE.failed("no-endpoints", at, "it has no endpoint, so every query is empty", "add --endpoint")
     for flag in endpoints:
         if flag.value.startswith(("http://", "https://")):
             message, remedy = (
                 f"--{flag.name} takes a gRPC address, not a URL",
                 "write HOST:PORT; the usual port is 10901",
             )
-            yield Mistake(INCOMPLETE, "endpoint-is-url", flag.at, message, remedy, "error")
+            yield INCOMPLETE.failed("endpoint-is-url", flag.at, message, remedy, "error")
         elif flag.name.endswith("strict") and re.match(r"dns\w*\+", flag.value):
             message, remedy = f"--{flag.name} does not support DNS discovery", "write HOST:PORT, or use --endpoint"
-            yield Mistake(DOES_NOT_START, "strict-with-discovery", flag.at, message, remedy)
+            yield DOES_NOT_START.failed("strict-with-discovery", flag.at, message, remedy)
         elif host := OTHER_CLUSTER.search(flag.value):
             message = f"Kubernetes does not resolve {host[0]}; it needs a DNS zone of your own"
-            yield Mistake(
-                INCOMPLETE, "unresolvable-address", flag.at, message, "use an address that its cluster exposes"
-            )
+            yield INCOMPLETE.failed("unresolvable-address", flag.at, message, "use an address that its cluster exposes")
         elif address := _SERVICE.fullmatch(flag.value):
             service = pod.scope.by_name("", "Service", address[2] or pod.namespace).get(address[1])
             if service and sum(other.replicas for other in pod.scope.pods if other.is_selected_by(service)) > 1:
                 message = f"it connects to only one of the pods of Service {address[1]}"
                 remedy = f"make the Service headless, and write --endpoint=dns+{flag.value}"
-                yield Mistake(INCOMPLETE, "one-pod-of-service", flag.at, message, remedy)
+                yield INCOMPLETE.failed("one-pod-of-service", flag.at, message, remedy)
     if len(endpoints) > 1 and "no-query.partial-response" not in names:
         message = "when an endpoint is lost, queries succeed without its data"
         remedy = "alert on absent(up{cluster=…}) for each cluster, in a group with partial_response_strategy: warn"
-        yield Mistake(INCOMPLETE, "partial-response", at, message, remedy, "note")
+        yield INCOMPLETE.failed("partial-response", at, message, remedy, "note")
     replica_labels = {label for flag in flags if flag.name == "query.replica-label" for label in flag.value.split(",")}
     for server in pod.scope.objects(GROUP, "Prometheus"):
         label, replicas = value_at(server, "spec.replicaExternalLabelName"), value_at(server, "spec.replicas")
@@ -146,23 +143,23 @@ def _query(container: Container, flags: list[_Flag], at: Location) -> Iterator[M
         has_sidecars = value_at(server, "spec.thanos") is not None and isinstance(replicas, int) and replicas > 1
         if has_sidecars and label and label not in replica_labels:
             message = f"it does not merge the replicas of Prometheus {server['metadata']['name']}, so sums count each"
-            yield Mistake(INCOMPLETE, "replica-label", at, message, f"add --query.replica-label={label}")
+            yield INCOMPLETE.failed("replica-label", at, message, f"add --query.replica-label={label}")
 
 
-def _compact(container: Container, flags: list[_Flag], at: Location) -> Iterator[Mistake]:
+def _compact(container: Container, flags: list[_Flag], at: FieldPath) -> Iterator[Finding]:
     names, pod = {flag.name for flag in flags}, container.pod
     if pod.replicas > 1 and not any(name.startswith("selector.relabel-config") for name in names):
         message = f"{pod.replicas} compactors work on the same blocks, and create overlapping ones"
-        yield Mistake(INCOMPLETE, "several-compactors", at, message, "set spec.replicas to 1", "error")
+        yield INCOMPLETE.failed("several-compactors", at, message, "set spec.replicas to 1", "error")
     if "wait" not in names and "-w" not in container.argv and not pod.is_job and not container.is_init:
         message = "thanos compact exits after one pass, so the container restarts again and again"
-        yield Mistake(INCOMPLETE, "compactor-exits", at, message, "add --wait")
+        yield INCOMPLETE.failed("compactor-exits", at, message, "add --wait")
     for flag in flags if "downsampling.disable" not in names and container.version >= (0, 25) else ():
         minimum = _MINIMUM_RETENTION.get(flag.name)
         if minimum and 0 < (durations.seconds(flag.value) or 0) < (durations.seconds(minimum) or 0):
             message = f"--{flag.name}={flag.value} deletes blocks before they are old enough to be downsampled"
             remedy = f"keep them for {minimum} or more, or add --downsampling.disable"
-            yield Mistake(DOES_NOT_START, "retention-too-short", flag.at, message, remedy)
+            yield DOES_NOT_START.failed("retention-too-short", flag.at, message, remedy)
 
 
 _IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"), rules=(_mistakes,))

@@ -9,15 +9,16 @@ from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.engine.documents import TWICE
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, moved, source_of
 from pytest_k8sha.rules.lint.guest_rules import PAGE, at
-from pytest_k8sha.rules.lint.mistakes import IGNORED, Location, Mistake
+from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -40,7 +41,7 @@ NO_MATCH = Rule(
 _POLICIES = ("networking.k8s.io", "NetworkPolicy")
 
 
-def _config_map(config_map: Object, scope: Scope) -> Iterator[Mistake]:
+def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
     """Finds settings that are named like vcluster's configuration, but are not files, and are not used by a pod."""
     data, name = config_map.get("data") or {}, name_of(config_map)
     if (
@@ -54,29 +55,29 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Mistake]:
         documents, errors = tree.parse(text)
         if not (documents and documents[0].root.entries):
             continue
-        root, location, has_settings = documents[0].root, Location(config_map, ("data", key)), True
+        root, location, has_settings = documents[0].root, FieldPath(config_map, ("data", key)), True
         for error in errors:
             if not error.fatal:
                 message = re.sub(r" \(first on line \d+\)", "", error.message)  # that line is within the text
-                yield Mistake(TWICE, "duplicate-key", location.at_line(error.line - 1), message, TWICE.remedy)
+                yield TWICE.failed("duplicate-key", location.at_line(error.line - 1), message)
         lists = [(root.get(side), side == "toHost") for side in ("toHost", "fromHost")]
         for m in (m for node, out in lists if node for m in values.service_mappings(node, to_host=out)):
-            line = location.at_line(m.node.key_place[0] - 1)
-            yield Mistake(m.rule, m.code, line, f"{m.node.field}: {m.message}", m.remedy, m.severity)
+            node = source_of(m).find(root)
+            yield moved(m, location.at_line(node.key_place[0] - 1), f"{node.field}: ")
     if has_settings:
         message = "vcluster reads no ConfigMap, these are not its values, and no pod in the manifests mounts them"
         remedy = "write the settings in vcluster.yaml, under networking and sync"
-        yield Mistake(IGNORED, "settings-not-read", at(config_map, "data"), message, remedy, "warning")
+        yield IGNORED.failed("settings-not-read", at(config_map, "data"), message, remedy, "warning")
 
 
-def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Mistake]:
+def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
     """A selector that has the release's name, such as ``team-vcluster``, as the value of ``app``."""
     app = (value_at(obj, f"{path}.matchLabels") or {}).get("app", "")
     labelled = [*(pod.labels for pod in scope.pods), *map(labels_of, scope.objects("", "Service"))]
     if app.endswith("-vcluster") and not any(labels.get("app") == app for labels in labelled):
         message = f"it selects app={app}, but the pods and the Service of every vcluster have app=vcluster"
         remedy = "select app: vcluster and release: NAME, after you have corrected the other findings of this object"
-        yield Mistake(NO_MATCH, "wrong-app-label", at(obj, f"{path}.matchLabels.app"), message, remedy)
+        yield NO_MATCH.failed("wrong-app-label", at(obj, f"{path}.matchLabels.app"), message, remedy)
 
 
 def _selected_vcluster(obj: Object, path: str) -> dict[str, str]:
@@ -85,7 +86,7 @@ def _selected_vcluster(obj: Object, path: str) -> dict[str, str]:
     return labels if re.fullmatch(r"(.+-)?vcluster", labels.get("app", "")) else {}
 
 
-def _network_policy(obj: Object, scope: Scope) -> Iterator[Mistake]:
+def _network_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
     """Evaluates the policies of a namespace together, and reports at the first that has the control plane's labels."""
     namespace = obj["metadata"]["namespace"]
     together = list(scope.by_name(*_POLICIES, namespace).values())
@@ -100,7 +101,7 @@ def _network_policy(obj: Object, scope: Scope) -> Iterator[Mistake]:
         yield from _connections(obj, labels, together)
 
 
-def _connections(obj: Object, labels: dict[str, str], together: list[Object]) -> Iterator[Mistake]:
+def _connections(obj: Object, labels: dict[str, str], together: list[Object]) -> Iterator[Finding]:
     from pytest_k8sha.rules.tenancy.network import policy
     from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
     from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, HostNetwork  # slow, and rarely needed
@@ -115,20 +116,20 @@ def _connections(obj: Object, labels: dict[str, str], together: list[Object]) ->
     network = HostNetwork(name, home, {"release": name, **labels}, policies)
     for gap in (*network.blocked(), *network.open()):
         location = at(obj, "spec.egress" if gap.code.endswith("blocked") else "spec.podSelector")
-        yield Mistake(HOST_POLICY, gap.code, location, f"with the policies in the manifests, {gap.message}", gap.remedy)
+        yield HOST_POLICY.failed(gap.code, location, f"with the policies in the manifests, {gap.message}", gap.remedy)
 
 
-def _peers(obj: Object) -> Iterator[Mistake]:
+def _peers(obj: Object) -> Iterator[Finding]:
     for number, rule in enumerate(obj["spec"].get("ingress") or []):
         for index, peer in enumerate(rule.get("from") or []):
             if peer == {"podSelector": {}} and not rule.get("ports"):
                 message = "the guest's pods run in this namespace, so they reach every port of the control plane"
                 remedy = "allow all ports only from release: NAME, and 8443 and 1053 from the other pods"
-                location = Location(obj, ("spec", "ingress", number, "from", index))
-                yield Mistake(HOST_POLICY, "control-plane-open", location, message, remedy)
+                location = FieldPath(obj, ("spec", "ingress", number, "from", index))
+                yield HOST_POLICY.failed("control-plane-open", location, message, remedy)
 
 
-def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Mistake]:
+def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Finding]:
     if not _selected_vcluster(monitor, "spec.selector"):
         return
     yield from _wrong_app(monitor, "spec.selector", scope)
@@ -136,13 +137,13 @@ def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Mistake]:
     names = {"https", "kubelet", *(p.get("name") for s in services for p in value_at(s, "spec.ports") or [])}
     remedy = "let the chart create the monitor, with controlPlane.serviceMonitor.enabled: true"
     for index, endpoint in enumerate(value_at(monitor, "spec.endpoints") or []):
-        location = Location(monitor, ("spec", "endpoints", index, "port"))
+        location = FieldPath(monitor, ("spec", "endpoints", index, "port"))
         if endpoint.get("port", "https") not in names:
             message = f"the Service of a vcluster has the ports https and kubelet, and no port {endpoint['port']}"
-            yield Mistake(NO_MATCH, "no-such-port", location, message, remedy)
+            yield NO_MATCH.failed("no-such-port", location, message, remedy)
         if endpoint.get("scheme", "http").lower() == "http":
             message = "a vcluster serves its metrics only over HTTPS, and only with the guest's credentials"
-            yield Mistake(NO_MATCH, "plain-http", location, message, remedy)
+            yield NO_MATCH.failed("plain-http", location, message, remedy)
 
 
 LINT_RULES = [

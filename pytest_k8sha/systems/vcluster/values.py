@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, PAGE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import Severity
 
 INVALID = Rule(
     "LNT-090",
@@ -65,18 +64,6 @@ TOP_KEY = re.compile(
 )
 
 
-@dataclass(frozen=True)
-class ValueMistake:
-    """A violation of a rule at a key. ``severity`` replaces that of the rule."""
-
-    rule: Rule
-    code: str
-    node: Node
-    message: str
-    remedy: str
-    severity: Severity | None = None
-
-
 @cache
 def _keys(layout: str) -> dict[str, dict[str, str]]:
     """Returns the keys of a layout by their parent, each with its entry in ``values_keys.yaml``."""
@@ -87,6 +74,10 @@ def _keys(layout: str) -> dict[str, dict[str, str]]:
 def find(root: Node, paths: str) -> Node | None:
     """Returns the first value that is set at one of the paths, which are separated by spaces."""
     return next((node for path in paths.split() if (node := root.get(*path.split(".")))), None)
+
+
+def _at(node: Node) -> FieldPath:
+    return FieldPath({}, node=node)
 
 
 def switched_on(root: Node, paths: str) -> Node | None:
@@ -103,7 +94,7 @@ def are_in(text: str) -> bool:
     return bool(TOP_KEY.search(text)) and any(recognizes(document.root) for document in tree.parse(text)[0])
 
 
-def mistakes(root: Node) -> Iterator[ValueMistake]:
+def mistakes(root: Node) -> Iterator[Finding]:
     """Values with keys of both layouts are judged by the layout that has more of them."""
     unknown = {layout: list(_unknown_keys(root, layout)) for layout in ("current", "legacy")}
     is_legacy = len(unknown["legacy"]) < len(unknown["current"])
@@ -111,7 +102,7 @@ def mistakes(root: Node) -> Iterator[ValueMistake]:
     yield from _legacy(root) if is_legacy else _current(root)
     level = find(root, "policies.podSecurityStandard isolation.podSecurityStandard")
     if level and level.value not in ("", *LEVELS):
-        yield ValueMistake(INVALID, "pod-security-level", level, "no such level", f"write one of {', '.join(LEVELS)}")
+        yield INVALID.failed("pod-security-level", _at(level), "no such level", f"write one of {', '.join(LEVELS)}")
     for paths, to_host in (
         ("networking.replicateServices.toHost mapServices.fromVirtual", True),
         ("networking.replicateServices.fromHost mapServices.fromHost", False),
@@ -121,7 +112,7 @@ def mistakes(root: Node) -> Iterator[ValueMistake]:
     yield from host_access(root)
 
 
-def _unknown_keys(parent: Node, layout: str) -> Iterator[ValueMistake]:
+def _unknown_keys(parent: Node, layout: str) -> Iterator[Finding]:
     allowed, other = _keys(layout).get(parent.field), _keys("legacy" if layout == "current" else "current")
     for name, node in parent.entries.items() if allowed else ():
         entry = (allowed or {}).get(name, "")
@@ -131,85 +122,83 @@ def _unknown_keys(parent: Node, layout: str) -> Iterator[ValueMistake]:
             yield _unknown_key(node, layout, near, in_other=name in other.get(parent.field, {}))
         elif entry.startswith("-"):
             remedy = "remove the key before you upgrade; vcluster's release notes name its replacement"
-            yield ValueMistake(
-                INVALID, f"removed-key:{node.field}", node, "vcluster 0.36 rejects it", remedy, "warning"
-            )
+            yield INVALID.failed(f"removed-key:{node.field}", _at(node), "vcluster 0.36 rejects it", remedy, "warning")
         elif expected and node.value is not None and type(node.value) is not expected and "$" not in node.raw:
             kind = "true or false" if expected is bool else "an integer"
             message = f"expected {kind}, got {describe_type(node)}"
-            yield ValueMistake(INVALID, f"wrong-type:{node.field}", node, message, f"write {kind}, without quotes")
+            yield INVALID.failed(f"wrong-type:{node.field}", _at(node), message, f"write {kind}, without quotes")
         elif node.field in _keys(layout) and (text := node.text()) and "$" not in text and "{{" not in text:
             message, remedy = "expected a mapping, got a string", "write KEY: VALUE, with a plain space after the colon"
-            yield ValueMistake(INVALID, f"wrong-type:{node.field}", node, message, remedy)
+            yield INVALID.failed(f"wrong-type:{node.field}", _at(node), message, remedy)
         else:
             yield from _unknown_keys(node, layout)
 
 
-def _unknown_key(node: Node, layout: str, near: str | None, *, in_other: bool) -> ValueMistake:
+def _unknown_key(node: Node, layout: str, near: str | None, *, in_other: bool) -> Finding:
     code, remedy = f"unknown-key:{node.field}", f"write {near}, or remove the key" if near else "remove the key"
     if layout == "legacy":
         origin = "it is a key of vcluster 0.20 and later" if in_other else "no chart of vcluster has this key"
         remedy = f"use {_MOVED[node.field]}" if node.field in _MOVED else remedy
-        return ValueMistake(INVALID, code, node, f"{origin}; charts before 0.20 silently ignore it", remedy)
+        return INVALID.failed(code, _at(node), f"{origin}; charts before 0.20 silently ignore it", remedy)
     if in_other:
         message = "it is a key of the layout before 0.20, and later charts reject it"
-        return ValueMistake(INVALID, code, node, message, "move the setting to its place in vcluster.yaml")
+        return INVALID.failed(code, _at(node), message, "move the setting to its place in vcluster.yaml")
     message = "vcluster 0.20 to 0.36 have no such key, and reject the values"
-    return ValueMistake(INVALID, code, node, message, remedy, None if near else "warning")  # a later release may add it
+    return INVALID.failed(code, _at(node), message, remedy, None if near else "warning")  # a later release may add it
 
 
-def _current(root: Node) -> Iterator[ValueMistake]:
+def _current(root: Node) -> Iterator[Finding]:
     enabled = (switched_on(root, f"controlPlane.backingStore.{store}.enabled") for store in _STORES)
     stores = [store for store in enabled if store]
     if len(stores) > 1:
-        yield ValueMistake(INVALID, "several-stores", stores[1], f"{stores[0].field} is set too", "enable only one")
+        yield INVALID.failed("several-stores", _at(stores[1]), f"{stores[0].field} is set too", "enable only one")
     replicas = find(root, "controlPlane.statefulSet.highAvailability.replicas")
     uses_sqlite = all("database.embedded" in store.field for store in stores)
     if replicas and type(replicas.value) is int and replicas.value > 1 and uses_sqlite:
         message = "with the embedded SQLite database, which is the default, vcluster refuses to run several replicas"
         remedy = "create the vcluster with controlPlane.backingStore.etcd.deploy.enabled, or keep one replica"
-        yield ValueMistake(INVALID, "replicas-on-sqlite", replicas, message, remedy, None if stores else "warning")
+        yield INVALID.failed("replicas-on-sqlite", _at(replicas), message, remedy, None if stores else "warning")
     for kind in ("storageClasses", "priorityClasses"):
         inward = switched_on(root, f"sync.fromHost.{kind}.enabled")
         if inward and switched_on(root, f"sync.toHost.{kind}.enabled"):
             message = f"vcluster does not start if it syncs {kind} in both directions"
-            yield ValueMistake(INVALID, f"both-directions:{kind}", inward, message, f"disable sync.toHost.{kind}")
+            yield INVALID.failed(f"both-directions:{kind}", _at(inward), message, f"disable sync.toHost.{kind}")
     schedulers = ("controlPlane.advanced.virtualScheduler", "controlPlane.distro.k8s.scheduler")
     scheduler = next(filter(None, (switched_on(root, f"{path}.enabled") for path in schedulers)), None)
     if scheduler and not any(switched_on(root, f"{path}.enabled") for path in ("sync.fromHost.nodes", "privateNodes")):
         message, remedy = "the scheduler needs the host's nodes", "set sync.fromHost.nodes.enabled: true"
-        yield ValueMistake(INVALID, "scheduler-without-nodes", scheduler, message, remedy, "warning")
+        yield INVALID.failed("scheduler-without-nodes", _at(scheduler), message, remedy, "warning")
     if root.text("exportKubeConfig", "secret", "name") and (
         secrets := find(root, "exportKubeConfig.additionalSecrets")
     ):
         for secret in secrets.members[:1]:
             remedy = "move exportKubeConfig.secret into this list"
-            yield ValueMistake(INVALID, "two-exports", secret, "exportKubeConfig.secret is set too", remedy)
+            yield INVALID.failed("two-exports", _at(secret), "exportKubeConfig.secret is set too", remedy)
 
 
-def _legacy(root: Node) -> Iterator[ValueMistake]:
+def _legacy(root: Node) -> Iterator[Finding]:
     message = "these values have the layout before 0.20, which the charts of 0.20 and later reject"
     remedy = "pin the chart's version, or correct the other findings and run vcluster convert config"
-    yield ValueMistake(INVALID, "legacy-layout", next(iter(root.entries.values())), message, remedy, "warning")
+    yield INVALID.failed("legacy-layout", _at(next(iter(root.entries.values()))), message, remedy, "warning")
     if (namespace := find(root, "isolation.namespace")) and "{{" in namespace.raw:
         message = "Helm does not expand templates in values, so this is not the name of a namespace"
-        yield ValueMistake(INVALID, "not-expanded", namespace, message, "remove it; the release's namespace is used")
+        yield INVALID.failed("not-expanded", _at(namespace), message, "remove it; the release's namespace is used")
     replicas = find(root, "replicas syncer.replicas vcluster.replicas")
     datastore = any("datastore" in node.raw.lower() for node in root.walk())
     on_sqlite = "k3s" in (root.text("vcluster", "image") or "") and not switched_on(root, "embeddedEtcd.enabled")
     if replicas and type(replicas.value) is int and replicas.value > 1 and on_sqlite and not datastore:
         message = "without an external datastore, each replica of k3s would have its own SQLite database"
         remedy = "set K3S_DATASTORE_ENDPOINT in vcluster.env, or keep one replica"
-        yield ValueMistake(INVALID, "replicas-on-sqlite", replicas, message, remedy, "warning")
+        yield INVALID.failed("replicas-on-sqlite", _at(replicas), message, remedy, "warning")
     arguments = find(root, "vcluster.extraArgs")
     for argument in arguments.members if arguments else ():
         if argument.raw.startswith("--service-cidr"):
             message = "Services get their addresses from the host, so any range but the host's breaks them"
             remedy = "remove the argument; vcluster detects the host's range"
-            yield ValueMistake(INVALID, "service-range", argument, message, remedy, "warning")
+            yield INVALID.failed("service-range", _at(argument), message, remedy, "warning")
 
 
-def service_mappings(mappings: Node, *, to_host: bool) -> Iterator[ValueMistake]:
+def service_mappings(mappings: Node, *, to_host: bool) -> Iterator[Finding]:
     """A name in the guest is NAMESPACE/NAME. On the host, a target has no namespace, and a source may have one."""
     forms = {"from": {2}, "to": {1}} if to_host else {"from": {1, 2}, "to": {2}}
     for mapping in mappings.members:
@@ -222,16 +211,16 @@ def service_mappings(mappings: Node, *, to_host: bool) -> Iterator[ValueMistake]
                 form = "NAMESPACE/NAME" if 2 in lengths else "NAME"
                 cause = "a mapping has no wildcards" if "*" in node.raw else f"expected {form}"
                 remedy = f"write one mapping for each Service, with {key}: {form}"
-                yield ValueMistake(INVALID, "service-mapping", node, f"no Service is replicated: {cause}", remedy)
+                yield INVALID.failed("service-mapping", _at(node), f"no Service is replicated: {cause}", remedy)
             if "{{" in node.raw:
                 message = "Helm does not expand templates in values"
-                yield ValueMistake(INVALID, "not-expanded", node, message, "write the name itself", "warning")
+                yield INVALID.failed("not-expanded", _at(node), message, "write the name itself", "warning")
 
 
-def host_access(root: Node) -> Iterator[ValueMistake]:
+def host_access(root: Node) -> Iterator[Any]:
     """Yields the settings that give the guest's administrator access to the host."""
     for paths, ability in _HOST_ACCESS.items():
         if node := switched_on(root, paths):
             remedy = f"unless the administrator is trusted, set {node.field}: false once no workload depends on it"
             code = f"host-access:{paths.split()[0].removesuffix('.enabled').rpartition('.')[2]}"
-            yield ValueMistake(NOT_CONFINED, code, node, f"the guest's administrator can {ability}", remedy)
+            yield NOT_CONFINED.failed(code, _at(node), f"the guest's administrator can {ability}", remedy)

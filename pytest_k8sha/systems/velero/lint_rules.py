@@ -9,12 +9,14 @@ from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.rules.lint.containers.backups import script_mistakes
 from pytest_k8sha.rules.lint.containers.pods import script_of
-from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP, Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -31,8 +33,8 @@ def _pods(scope: Scope, *filters: Object) -> list[Pod]:
     return [pod for pod in scope.pods if not pod.is_job and all(includes(entry, pod.namespace) for entry in filters)]
 
 
-def _schedule(schedule: Object, scope: Scope) -> Iterator[Mistake]:
-    template, at = value_at(schedule, "spec.template") or {}, Location(schedule, ("spec", "template"))
+def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
+    template, at = value_at(schedule, "spec.template") or {}, FieldPath(schedule, ("spec", "template"))
     if selector := template.get("labelSelector"):
         pods = _pods(scope, template)
         claims = [volume for pod in pods for volume in pod.volumes.values() if "persistentVolumeClaim" in volume]
@@ -45,7 +47,7 @@ def _schedule(schedule: Object, scope: Scope) -> Iterator[Mistake]:
                 f"it backs up only objects with {text(selector)}, and no workload or claim in the manifests has that"
             )
             remedy = "remove the selector, or label every object that the backup needs"
-            yield Mistake(INCOMPLETE_BACKUP, "selects-no-data", at / "labelSelector", message, remedy)
+            yield INCOMPLETE_BACKUP.failed("selects-no-data", at / "labelSelector", message, remedy)
     for index, resource in enumerate(value_at(template, "hooks.resources") or []):
         selector = resource.get("labelSelector")
         pods = [pod for pod in _pods(scope, template, resource) if selector and selects(selector, pod.labels)]
@@ -62,12 +64,8 @@ def _schedule(schedule: Object, scope: Scope) -> Iterator[Mistake]:
                 )
                 if name and names and name not in names:
                     message = f"the pods that the hook selects have no container {name}"
-                    yield Mistake(
-                        INCOMPLETE_BACKUP,
-                        "unknown-container",
-                        location / "container",
-                        message,
-                        f"write one of {', '.join(names)}",
+                    yield INCOMPLETE_BACKUP.failed(
+                        "unknown-container", location / "container", message, f"write one of {', '.join(names)}"
                     )
 
 

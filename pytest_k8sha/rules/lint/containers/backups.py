@@ -9,12 +9,13 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.scripts import option_state
 from pytest_k8sha.rules.lint.containers.shell import Command
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import catalogue
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.system_rules import Dump
@@ -41,21 +42,20 @@ def dumps_of(script: Script) -> Iterator[tuple[Command, Command, Dump]]:
             yield command, inner, dump
 
 
-def script_mistakes(script: Script) -> Iterator[Mistake]:
+def script_mistakes(script: Script) -> Iterator[Finding]:
     """Checks a script whose exit code decides whether a backup succeeded."""
     dumps = list(dumps_of(script))
     for command, inner, dump in dumps:
         if not any(map(_is_options, inner.argv)):
             for code, message, remedy in dump.advice(inner.argv):
-                yield Mistake(mistakes.INCOMPLETE_BACKUP, code, script.at(command), message, remedy, "note")
+                yield mistakes.INCOMPLETE_BACKUP.failed(code, script.at(command), message, remedy, "note")
     if not dumps or not script.shell or script.is_open:
         return
     verifies = _VERIFIES.search(script.text)
     is_guarded = verifies or _may_be_on(script, "", "pipefail")
     for command, inner, _ in dumps:
         if command.operator == "|" and command.next and not is_guarded:
-            yield Mistake(
-                mistakes.HIDDEN_FAILURE,
+            yield mistakes.HIDDEN_FAILURE.failed(
                 "no-pipefail",
                 script.at(command),
                 f"{inner.program} is piped without pipefail: if it fails, the pipe still succeeds with an empty or "
@@ -80,7 +80,7 @@ def _may_be_on(script: Script, letter: str, name: str) -> bool:
     return name in script.constants.get("SHELLOPTS", "") or any(option_state(s, letter, name) for s in settings)
 
 
-def _ignored_failure(script: Script, command: Command, program: str) -> Mistake | None:
+def _ignored_failure(script: Script, command: Command, program: str) -> Finding | None:
     """Follows a script from a failed command to its end. ``set -e`` does not apply to the left side of ``&&``."""
     if command.keyword or any(keyword in {"function", "$("} for keyword, _ in command.blocks):
         return None
@@ -110,10 +110,10 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Mistake 
     outcome = "succeeds" if certain else "may succeed"
     message = f"if {program} fails, the script continues and {outcome}: {cause}"
     severity: Severity = "error" if certain and last.operator == ";" else "warning"
-    return Mistake(mistakes.HIDDEN_FAILURE, "failure-ignored", script.at(command), message, remedy, severity)
+    return mistakes.HIDDEN_FAILURE.failed("failure-ignored", script.at(command), message, remedy, severity)
 
 
-def backup_jobs(container: Container) -> Iterator[Mistake]:
+def backup_jobs(container: Container) -> Iterator[Finding]:
     """Checks the command of a container that runs to completion."""
     pod = container.pod
     script = container.scripts[0] if container.argv and (pod.is_job or container.is_init) else None
@@ -128,10 +128,9 @@ def backup_jobs(container: Container) -> Iterator[Mistake]:
     if job and not job.get("activeDeadlineSeconds") and not pod.spec.get("activeDeadlineSeconds"):
         blocks = value_at(pod.owner, "spec.concurrencyPolicy") == "Forbid"
         if value_at(pod.owner, "spec.concurrencyPolicy") != "Replace" and not re.search(r"\btimeout ", script.text):
-            yield Mistake(
-                mistakes.ENDLESS,
+            yield mistakes.ENDLESS.failed(
                 "no-deadline",
-                Location(pod.owner, ("spec", "jobTemplate")),
+                FieldPath(pod.owner, ("spec", "jobTemplate")),
                 "the backup has no deadline, so a run that hangs never fails, and "
                 + ("blocks all later runs" if blocks else "later runs pile up"),
                 "set spec.jobTemplate.spec.activeDeadlineSeconds to a few times the usual duration",
@@ -139,7 +138,7 @@ def backup_jobs(container: Container) -> Iterator[Mistake]:
             )
 
 
-def _not_kept(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Mistake]:
+def _not_kept(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Finding]:
     path = script.resolve(command.pipeline[-1].output or command.option(*dump.output))
     directory = re.split(r"[$`]", path)[0]
     if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
@@ -155,8 +154,7 @@ def _not_kept(container: Container, script: Script, command: Command, dump: Dump
     if container.handlers or (mount and (mount.is_persistent or any(other is not container for other in readers))):
         return
     storage = f"the temporary volume {mount.name}" if mount else "the container's file system"
-    yield Mistake(
-        mistakes.INCOMPLETE_BACKUP,
+    yield mistakes.INCOMPLETE_BACKUP.failed(
         "dump-not-kept",
         script.at(command),
         f"{command.program} writes to {storage}, and nothing copies the dump elsewhere: it is lost with the pod",
@@ -165,7 +163,7 @@ def _not_kept(container: Container, script: Script, command: Command, dump: Dump
     )
 
 
-def _any_member(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Mistake]:
+def _any_member(container: Container, script: Script, command: Command, dump: Dump) -> Iterator[Finding]:
     options = [name for name in dump.host if name.startswith("-")]
     host = script.resolve(command.option(*options) or next((name for name in dump.host if name[0] == "$"), ""))
     name, _, domain = host.partition(".")
@@ -175,8 +173,7 @@ def _any_member(container: Container, script: Script, command: Command, dump: Du
         return
     for pod in scope.pods:
         if pod.namespace == namespace and pod.replicas > 1 and pod.is_selected_by(service):
-            yield Mistake(
-                mistakes.INCOMPLETE_BACKUP,
+            yield mistakes.INCOMPLETE_BACKUP.failed(
                 "dump-from-any-member",
                 script.at(command),
                 f"{command.program} connects to the headless Service {name}, which resolves to any of the "

@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.lint.rule_runner import mistakes_of
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -50,16 +52,18 @@ def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Fin
     except ApiError as error:
         if error.status != 403:
             raise
-        yield Finding.inconclusive("CronJobs", "the user may not list them; k8sha rbac prints a role that may")
+        yield Finding.inconclusive(
+            ObjectRef.for_name("CronJobs"), "the user may not list them; k8sha rbac prints a role that may"
+        )
     pods = Scope(lambda group, kind: objects.get((group, kind), [])).pods
     require(pods, "Deployment, StatefulSet, DaemonSet or CronJob")
     for pod in pods:
-        errors = [mistake for mistake in mistakes_of(pod) if mistake.effective_severity == "error"]
+        errors = [mistake for mistake in mistakes_of(pod) if severity_of(mistake) == "error"]
         yield Finding.that(
             not errors,
             pod.owner,
             (
-                "; ".join(f"container {error.location.container}: {error.message}" for error in errors)
+                "; ".join(f"container {source_of(error).container}: {error.seen}" for error in errors)
                 or "no rule found an error"
             ),
             rule=RULE,

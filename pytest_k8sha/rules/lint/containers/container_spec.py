@@ -6,21 +6,21 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import REFERENCE
-from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED, Mistake
+from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.objects import REFUSED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 
-def bidirectional_mounts(container: Container) -> Iterator[Mistake]:
+def bidirectional_mounts(container: Container) -> Iterator[Finding]:
     for index, mount in enumerate(container.spec.get("volumeMounts") or []):
         is_privileged = value_at(container.spec, "securityContext.privileged")
         if mount.get("mountPropagation") == "Bidirectional" and not is_privileged:
-            yield Mistake(
-                REFUSED,
+            yield REFUSED.failed(
                 "bidirectional-not-privileged",
                 container.location / "volumeMounts" / index / "mountPropagation",
                 "only a privileged container may use mountPropagation: Bidirectional",
@@ -29,7 +29,7 @@ def bidirectional_mounts(container: Container) -> Iterator[Mistake]:
             )
 
 
-def missing_optional_keys(container: Container) -> Iterator[Mistake]:
+def missing_optional_keys(container: Container) -> Iterator[Finding]:
     """A variable whose optional key is missing is not set, and a reference to it stays as it is."""
     for field in ("command", "args"):
         for index, argument in enumerate(container.spec.get(field) or []):
@@ -41,8 +41,7 @@ def missing_optional_keys(container: Container) -> Iterator[Mistake]:
                     source.get("name", "")
                 )
                 if config_map and source["key"] not in (config_map.get("data") or {}):
-                    yield Mistake(
-                        NOT_EXPANDED,
+                    yield NOT_EXPANDED.failed(
                         f"optional-key-missing:{name}",
                         container.location / field / index,
                         f"ConfigMap {source['name']} has no key {source['key']}, so $({name}) is passed as text",

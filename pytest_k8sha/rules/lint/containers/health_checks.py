@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.pods import SHELLS
 from pytest_k8sha.rules.lint.federation import BLIND_CHECK
-from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED, Mistake
+from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.system_rules import image_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
 
@@ -22,7 +23,7 @@ _API_HEALTH = re.compile(r":6443/(?:healthz|livez|readyz)$")
 _PRINTS = frozenset({"echo", "printf", "true", ":"})
 
 
-def escaped_variables(container: Container) -> Iterator[Mistake]:
+def escaped_variables(container: Container) -> Iterator[Finding]:
     """``\\$NAME`` is left over from a here-document that once wrote the manifest. A script that passes text to another
     shell needs such escapes."""
     for script in container.scripts:
@@ -33,8 +34,7 @@ def escaped_variables(container: Container) -> Iterator[Mistake]:
             for match in pattern.finditer(script.text):
                 line = script.text.count("\n", 0, match.start())
                 if lines & {line, line + 1}:  # otherwise the line is inside a string
-                    yield Mistake(
-                        NOT_EXPANDED,
+                    yield NOT_EXPANDED.failed(
                         f"escaped-variable:{match[1][2:].lstrip('{')}",
                         script.location.at_line(line),
                         f"a backslash keeps the shell from expanding {match[1][1:]}, so {effect} that text",
@@ -42,15 +42,14 @@ def escaped_variables(container: Container) -> Iterator[Mistake]:
                     )
 
 
-def lost_statuses(container: Container) -> Iterator[Mistake]:
+def lost_statuses(container: Container) -> Iterator[Finding]:
     """``$?`` is tested after a command that always succeeds."""
     for script in container.scripts:
         for index, command in enumerate(script.commands):
             if command.keyword == "if" and command.program in {"[", "[[", "test"} and "$?" in command.argv:
                 previous = next((c for c in reversed(script.commands[:index]) if c.arguments or c.assignments), None)
                 if previous and _hides_failure(previous, script.commands[index - 1]):
-                    yield Mistake(
-                        BLIND_CHECK,
+                    yield BLIND_CHECK.failed(
                         "status-always-zero",
                         script.at(command),
                         f"$? is always 0 here, because the last command ends in || {previous.program}",
@@ -64,13 +63,12 @@ def _hides_failure(last: Command, closing: Command) -> bool:
     return last.before == "||" and last.program in _PRINTS and not last.output and not in_branch
 
 
-def misleading_requests(container: Container) -> Iterator[Mistake]:
+def misleading_requests(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         for command in script.runs("curl"):
             yield from _matches_any_body(script, command)
             if any(re.search(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$", argument) for argument in command.argv):
-                yield Mistake(
-                    BLIND_CHECK,
+                yield BLIND_CHECK.failed(
                     "alertmanager-api-v1",
                     script.at(command),
                     "it sends alerts to /api/v1/alerts, which Alertmanager 0.27 and later answer with 410",
@@ -79,14 +77,13 @@ def misleading_requests(container: Container) -> Iterator[Mistake]:
                 )
 
 
-def _matches_any_body(script: Script, curl: Command) -> Iterator[Mistake]:
+def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
     """An unhealthy API server lists each of its checks, and most lines of that list end in ``ok``."""
     grep = curl.pipeline[-1]
     fails = any(re.fullmatch(r"-[a-zA-Z]*f[a-zA-Z]*|--fail", argument) for argument in curl.argv)
     is_loose = grep.program == "grep" and grep.argv[1:] in (["ok"], ["-q", "ok"])
     if is_loose and not fails and len(curl.pipeline) == 2 and any(map(_API_HEALTH.search, curl.argv)):
-        yield Mistake(
-            BLIND_CHECK,
+        yield BLIND_CHECK.failed(
             "matches-unhealthy-response",
             script.at(curl),
             "grep finds ok in the response of an unhealthy API server too, which lists the checks that pass",
@@ -94,7 +91,7 @@ def _matches_any_body(script: Script, curl: Command) -> Iterator[Mistake]:
         )
 
 
-def missing_contexts(container: Container) -> Iterator[Mistake]:
+def missing_contexts(container: Container) -> Iterator[Finding]:
     """A well-known image has no kubeconfig, and the service account's credentials have no context."""
     if image_of(container) is None or container.mounts or container.may_define("KUBECONFIG"):
         return
@@ -102,8 +99,7 @@ def missing_contexts(container: Container) -> Iterator[Mistake]:
         if script.is_open or re.search(r"(?i)kubeconfig|\.kube\b|config +set|get-credentials", script.text):
             continue
         if command := next((command for command in script.runs("kubectl") if command.option("--context")), None):
-            yield Mistake(
-                BLIND_CHECK,
+            yield BLIND_CHECK.failed(
                 "no-kubeconfig",
                 script.at(command),
                 "kubectl is given --context, but the container has no kubeconfig",

@@ -6,11 +6,11 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.mistakes import Mistake
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
     from pytest_k8sha.rules.workloads.objects import Object
@@ -50,7 +50,7 @@ def _operands(command: Command) -> list[str]:
     return [argument for previous, argument in pairs if not argument.startswith("-") and previous not in _WITH_VALUE]
 
 
-def permissions(container: Container) -> Iterator[Mistake]:
+def permissions(container: Container) -> Iterator[Finding]:
     """Only resources that a bound role names are judged, since other manifests may grant the rest."""
     calls = [(script, command) for script in container.scripts for command in script.runs("kubectl")]
     if not calls or re.search(r"(?i)kubeconfig|--context|--token|\.kube\b", container.text):
@@ -66,8 +66,7 @@ def permissions(container: Container) -> Iterator[Mistake]:
         if verb and resource and not allows(rules, verb, resource) and (verb, resource) not in reported:
             reported.add((verb, resource))
             polls = verb == "watch" and allows(rules, "list", resource)
-            yield Mistake(
-                mistakes.FORBIDDEN,
+            yield mistakes.FORBIDDEN.failed(
                 f"missing-permission:{verb},{resource}",
                 script.at(command),
                 f"kubectl {subcommand} needs the verb {verb} on {resource}, which the roles of its service account "
@@ -77,7 +76,7 @@ def permissions(container: Container) -> Iterator[Mistake]:
             )
 
 
-def snapshot_cleanup(container: Container) -> Iterator[Mistake]:
+def snapshot_cleanup(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         for command in script.runs("kubectl"):
             subcommand, target, *names = [*_operands(command), "", ""]
@@ -88,8 +87,7 @@ def snapshot_cleanup(container: Container) -> Iterator[Mistake]:
             filters = {step.program for step in pipeline[1:-1]} - {"head", "tail", "sort", "tac", "cut"}
             is_selective = command.option("-l", "--selector", "--field-selector") or "?(" in " ".join(command.argv)
             if prunes and not (filters or is_selective or any(names)):
-                yield Mistake(
-                    mistakes.CLEANUP,
+                yield mistakes.CLEANUP.failed(
                     "prunes-all-snapshots",
                     script.at(command),
                     "the cleanup lists all VolumeSnapshots of the namespace, so it also deletes those of other volumes "
@@ -100,13 +98,12 @@ def snapshot_cleanup(container: Container) -> Iterator[Mistake]:
                 yield from _retained(container, script, command)
 
 
-def _retained(container: Container, script: Script, command: Command) -> Iterator[Mistake]:
+def _retained(container: Container, script: Script, command: Command) -> Iterator[Finding]:
     names = re.findall(r"volumeSnapshotClassName: *[\"']?([\w.-]+)", script.text)
     for snapshot_class in container.pod.scope.objects("snapshot.storage.k8s.io", "VolumeSnapshotClass"):
         name, retains = snapshot_class["metadata"]["name"], snapshot_class.get("deletionPolicy") == "Retain"
         if name in names and retains and "volumesnapshotcontent" not in script.text.lower():
-            yield Mistake(
-                mistakes.CLEANUP,
+            yield mistakes.CLEANUP.failed(
                 "snapshots-retained",
                 script.at(command),
                 f"the cleanup frees no storage, because VolumeSnapshotClass {name} has deletionPolicy: Retain",

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.rules.lint.containers import shell
-from pytest_k8sha.rules.lint.mistakes import Location
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -62,7 +62,7 @@ class Scope:
 
     @cached_property
     def pods(self) -> list[Pod]:
-        return [Pod(Location(obj, path), self) for key, path in TEMPLATES.items() for obj in self.objects(*key)]
+        return [Pod(FieldPath(obj, path), self) for key, path in TEMPLATES.items() for obj in self.objects(*key)]
 
     @cached_property
     def job_text(self) -> str:
@@ -74,7 +74,7 @@ class Scope:
 class Pod:
     """The pod template at ``location``."""
 
-    location: Location
+    location: FieldPath
     scope: Scope
 
     def __post_init__(self) -> None:
@@ -118,7 +118,7 @@ class Mount:
     name: str
     sub_path: str
     volume: Object
-    location: Location
+    location: FieldPath
 
     @property
     def is_persistent(self) -> bool:
@@ -133,7 +133,7 @@ class File:
     path: str
     text: str
     mount: Mount
-    location: Location
+    location: FieldPath
 
     @cached_property
     def code(self) -> str:
@@ -148,7 +148,7 @@ class Script:
 
     role: str
     """``command``, or the name of the probe or hook."""
-    location: Location
+    location: FieldPath
     commands: Sequence[Command]
     shell: str = ""
     options: Sequence[str] = ()
@@ -159,7 +159,7 @@ class Script:
     constants: dict[str, str] = field(default_factory=dict)
     """The variables of the environment that have a literal value."""
 
-    def at(self, command: Command) -> Location:
+    def at(self, command: Command) -> FieldPath:
         return self.location.at_line(command.line) if self.shell else self.location
 
     def runs(self, *programs: str) -> list[Command]:
@@ -194,7 +194,7 @@ class Script:
         return text
 
 
-def script_of(argv: Sequence[str], locations: Sequence[Location], role: str, files: Sequence[File] = ()) -> Script:
+def script_of(argv: Sequence[str], locations: Sequence[FieldPath], role: str, files: Sequence[File] = ()) -> Script:
     """Returns what a command line runs. ``locations`` has the location of each argument."""
     arguments = shell.unwrap(list(argv))
     program, index, options = arguments[0].rpartition("/")[2] if arguments else "", 0, list[str]()
@@ -224,7 +224,7 @@ class Container:
 
     pod: Pod
     spec: Object
-    location: Location
+    location: FieldPath
 
     def __post_init__(self) -> None:
         self.name: str = self.spec["name"]
@@ -271,7 +271,7 @@ class Container:
         imported = {name: text for name, text in (self._imported or {}).items() if name not in self.env}
         return imported | {name: item.get("value", "") for name, item in self.env.items() if "valueFrom" not in item}
 
-    def env_location(self, name: str) -> Location:
+    def env_location(self, name: str) -> FieldPath:
         return self.location / "env" / [variable["name"] for variable in self.spec["env"]].index(name)
 
     @cached_property
@@ -302,7 +302,7 @@ class Container:
             for key, name in [(item["key"], item["path"]) for item in items] if items else zip(data, data, strict=True):
                 if key in data and mount.sub_path in {"", name}:
                     path = mount.path if mount.sub_path else f"{mount.path}/{name}"
-                    yield File(path, data[key], mount, Location(config_map, ("data", key)))
+                    yield File(path, data[key], mount, FieldPath(config_map, ("data", key)))
 
     def _config_map(self, name: Any) -> Object | None:
         return self.pod.scope.by_name("", "ConfigMap", self.pod.namespace).get(name)
@@ -323,7 +323,7 @@ class Container:
             ]
             scripts.append(self._script(self.argv, locations, "command"))
         for path, argv in self.handlers.items():
-            location = Location(self.pod.owner, (*self.location.path, *path, "exec", "command"), self.name)
+            location = FieldPath(self.pod.owner, (*self.location.path, *path, "exec", "command"), self.name)
             scripts.append(self._script(argv, [location / index for index in range(len(argv))], path[-1]))
         return scripts
 
@@ -333,7 +333,7 @@ class Container:
         paths = (path for path in _HANDLERS if path[0] in self.spec)
         return {path: argv for path in paths if (argv := value_at(self.spec, ".".join((*path, "exec.command"))))}
 
-    def _script(self, argv: list[str], locations: list[Location], role: str) -> Script:
+    def _script(self, argv: list[str], locations: list[FieldPath], role: str) -> Script:
         def as_variable(match: re.Match[str]) -> str:
             name = match[1]
             return "$" if not name else f"${{{name}}}" if name.isupper() and self.may_define(name) else match[0]

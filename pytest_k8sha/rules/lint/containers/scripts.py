@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, SHELLS
-from pytest_k8sha.rules.lint.mistakes import Mistake
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
 
@@ -33,7 +33,7 @@ _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KE
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 
 
-def missing_programs(container: Container) -> Iterator[Mistake]:
+def missing_programs(container: Container) -> Iterator[Finding]:
     """A well-known image runs a program that it does not have. Silent if anything may add programs."""
     image = image_of(container)
     if image is None or not container.scripts or "PATH" in container.env:
@@ -55,8 +55,7 @@ def missing_programs(container: Container) -> Iterator[Mistake]:
                     uses[command.program] = script.at(command), certain and command.keyword != "elif"
         for program, (location, certain) in uses.items():
             remedy = f"run this step in a container whose image has {program}, or build an image that has it"
-            yield Mistake(
-                mistakes.MISSING_PROGRAM,
+            yield mistakes.MISSING_PROGRAM.failed(
                 f"missing-program:{program}",
                 location,
                 f"its {script.role} runs {program}, which the image {container.image} does not contain",
@@ -89,15 +88,14 @@ def _defines_or_tests(text: str, program: str) -> bool:
     return bool(re.search(rf"\b(?:command -v|which|type|hash|function) +{name}\b|\b{name} *\(\)", text))
 
 
-def references(container: Container) -> Iterator[Mistake]:
+def references(container: Container) -> Iterator[Finding]:
     """Kubernetes expands ``$(NAME)`` in a variable only from earlier variables, and in a probe only from literals."""
     earlier = set[str]()
     for index, variable in enumerate(container.spec.get("env") or []):
         for name in dict.fromkeys(REFERENCE.findall(variable.get("value", ""))):
             is_later = name in container.env and name not in earlier and name != variable["name"]
             if is_later and not container.may_import(name) and not _PROVIDED.fullmatch(name):
-                yield Mistake(
-                    mistakes.NOT_EXPANDED,
+                yield mistakes.NOT_EXPANDED.failed(
                     f"defined-later:{name}",
                     container.location / "env" / index / "value",
                     f"{variable['name']} refers to $({name}), which is defined after it and so is not expanded",
@@ -108,8 +106,7 @@ def references(container: Container) -> Iterator[Mistake]:
         if script.role in PROBES:
             for name in dict.fromkeys(REFERENCE.findall(" ".join(container.handlers[script.role,]))):
                 if "valueFrom" in container.env.get(name, ()):
-                    yield Mistake(
-                        mistakes.NOT_EXPANDED,
+                    yield mistakes.NOT_EXPANDED.failed(
                         f"empty-in-probe:{name}",
                         container.location / script.role,
                         f"its {script.role} refers to $({name}), which the kubelet replaces with an empty string "
@@ -120,7 +117,7 @@ def references(container: Container) -> Iterator[Mistake]:
             yield from _without_shell(container, script)
 
 
-def _without_shell(container: Container, script: Script) -> Iterator[Mistake]:
+def _without_shell(container: Container, script: Script) -> Iterator[Finding]:
     """Many programs and entrypoints expand variables themselves, so a container's command must be a known program."""
     (command,) = script.commands
     names = [name for name in _SHELL_VARIABLE.findall(" ".join(command.arguments)) if name in container.env]
@@ -129,8 +126,7 @@ def _without_shell(container: Container, script: Script) -> Iterator[Mistake]:
     if script.role == "command" and "command" not in container.spec and image_of(container) is None:
         return
     name = names[0]
-    yield Mistake(
-        mistakes.NOT_EXPANDED,
+    yield mistakes.NOT_EXPANDED.failed(
         f"no-shell:{name}",
         script.location,
         f"its {script.role} runs {command.program} without a shell, so ${name} is passed as text and not expanded",
@@ -138,7 +134,7 @@ def _without_shell(container: Container, script: Script) -> Iterator[Mistake]:
     )
 
 
-def undefined_variables(container: Container) -> Iterator[Mistake]:
+def undefined_variables(container: Container) -> Iterator[Finding]:
     """An unknown image may set any variable. There, only a variable that another container of the pod takes from a
     Secret is reported. A ``${NAME}`` outside a script shows that a deployment tool substitutes variables."""
     image = image_of(container)
@@ -160,8 +156,7 @@ def undefined_variables(container: Container) -> Iterator[Mistake]:
                     continue
                 if (image and re.fullmatch(image.variables, name)) or _is_service_link(container, name):
                     continue
-                yield Mistake(
-                    mistakes.UNDEFINED,
+                yield mistakes.UNDEFINED.failed(
                     f"undefined-variable:{name}",
                     script.at(command),
                     f"its {script.role} uses ${name}, which "
@@ -198,7 +193,7 @@ def option_state(arguments: Sequence[str], letter: str, name: str) -> bool | Non
     return state
 
 
-def logged_secrets(container: Container) -> Iterator[Mistake]:
+def logged_secrets(container: Container) -> Iterator[Finding]:
     """The output of probes and hooks does not go to the log."""
     for script in container.scripts:
         if script.role != "command" or not script.shell or re.search(r"BASH_XTRACEFD|exec +2>", script.text):
@@ -209,8 +204,7 @@ def logged_secrets(container: Container) -> Iterator[Mistake]:
                 tracing = state and not command.blocks and command.before not in {"&&", "||"}
             names = [name for name in command.variables if _SECRET.search(name)] if tracing else []
             if names := [name for name in names if container.constants.get(name) != ""]:
-                yield Mistake(
-                    mistakes.LOGGED_SECRET,
+                yield mistakes.LOGGED_SECRET.failed(
                     f"traced-secret:{names[0]}",
                     script.at(command),
                     f"the shell option -x writes the value of {names[0]} to the container's log",
@@ -219,7 +213,7 @@ def logged_secrets(container: Container) -> Iterator[Mistake]:
                 break
 
 
-def endless_loops(container: Container) -> Iterator[Mistake]:
+def endless_loops(container: Container) -> Iterator[Finding]:
     """A loop waits for a value to change, but reads it on both sides of its comparison."""
     for script in container.scripts:
         for command in script.commands:
@@ -230,8 +224,7 @@ def endless_loops(container: Container) -> Iterator[Mistake]:
                 continue
             repeats = {"while": {"=", "==", "-eq", "-ge", "-le"}, "until": {"!=", "-ne", "-gt", "-lt"}}
             if operands[0] == operands[2] and "$" in operands[0] and operands[1] in repeats.get(command.keyword, ()):
-                yield Mistake(
-                    mistakes.ENDLESS,
+                yield mistakes.ENDLESS.failed(
                     "compares-with-itself",
                     script.at(command),
                     "a loop compares an expression with itself, so it ends only if the value changes between the two "

@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.pods import is_within
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import image_of, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, File
     from pytest_k8sha.rules.lint.system_rules import Server
 
@@ -30,7 +31,7 @@ def has_unseen_init_scripts(container: Container) -> bool:
     return any(not any(file.mount is mount for file in container.files) for mount in mounts)
 
 
-def servers(container: Container) -> Iterator[Mistake]:
+def servers(container: Container) -> Iterator[Finding]:
     """Applies the rules of the container's image, and the general ones if it runs the image's server."""
     if server := server_of(container):
         for rule in (_bypassed_entrypoint, _unread_files, _data_off_volume, _separate_servers):
@@ -39,7 +40,7 @@ def servers(container: Container) -> Iterator[Mistake]:
         yield from image_rule(container)
 
 
-def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Mistake]:
+def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Finding]:
     """An init container or a hook may do the entrypoint's work."""
     command = container.spec.get("command")
     if not command or basename(command[0]) not in server.programs or value_at(container.spec, "lifecycle.postStart"):
@@ -48,8 +49,7 @@ def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Mista
         return
     names = [name for name in container.env if re.fullmatch(server.entrypoint_variables, name)]
     if names := [name for name in names if f"$({name})" not in container.text]:
-        yield Mistake(
-            mistakes.IGNORED,
+        yield mistakes.IGNORED.failed(
             "entrypoint-bypassed",
             container.location / "command",
             f"command replaces the image's entrypoint, and only the entrypoint reads {', '.join(names)}",
@@ -58,7 +58,7 @@ def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Mista
         )
 
 
-def _unread_files(container: Container, server: Server) -> Iterator[Mistake]:
+def _unread_files(container: Container, server: Server) -> Iterator[Finding]:
     if has_unseen_init_scripts(container):
         return
     directories = [*server.config_paths, INIT_SCRIPTS, *filter(None, [server.data_directory(container)])]
@@ -68,8 +68,7 @@ def _unread_files(container: Container, server: Server) -> Iterator[Mistake]:
         )
         if not remedy or any(is_within(file.path, path) for path in directories) or _is_mentioned(container, file):
             continue
-        yield Mistake(
-            mistakes.IGNORED,
+        yield mistakes.IGNORED.failed(
             f"file-not-read:{basename(file.path)}",
             file.mount.location,
             f"{file.path} is mounted, but the server does not read that path, and no argument names it",
@@ -86,7 +85,7 @@ def _is_mentioned(container: Container, file: File) -> bool:
     return any(mount.name == file.mount.name for other in siblings for mount in other.mounts)
 
 
-def _data_off_volume(container: Container, server: Server) -> Iterator[Mistake]:
+def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:
     """Applies only if the path of a claim suggests that it is meant for the data."""
     claims = [mount for mount in container.mounts if "persistentVolumeClaim" in mount.volume]
     claims = [mount for mount in claims if re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path)]
@@ -102,8 +101,7 @@ def _data_off_volume(container: Container, server: Server) -> Iterator[Mistake]:
     else:
         return
     target = volume if volume and is_within(directory, volume) else directory
-    yield Mistake(
-        mistakes.DATA_DIRECTORY,
+    yield mistakes.DATA_DIRECTORY.failed(
         "data-not-on-claim",
         (mount or claims[0]).location,
         f"{message}, so the data is not on the claim",
@@ -112,7 +110,7 @@ def _data_off_volume(container: Container, server: Server) -> Iterator[Mistake]:
     )
 
 
-def _separate_servers(container: Container, server: Server) -> Iterator[Mistake]:
+def _separate_servers(container: Container, server: Server) -> Iterator[Finding]:
     """Any other container except for an exporter, and any file that the linter does not have, may replicate."""
     pod = container.pod
     if pod.replicas < 2 or not server.replication or container.unseen_mounts or container.may_import(""):
@@ -120,16 +118,15 @@ def _separate_servers(container: Container, server: Server) -> Iterator[Mistake]
     if any(other is not container and "exporter" not in other.image for other in pod.containers):
         return
     if not re.search(server.replication, f"{pod.text}\n{pod.scope.job_text}", re.IGNORECASE):
-        yield Mistake(
-            mistakes.REPLICATION,
+        yield mistakes.REPLICATION.failed(
             "no-replication",
-            Location(pod.owner, ("spec", "replicas")),
+            FieldPath(pod.owner, ("spec", "replicas")),
             f"nothing configures replication, so its {pod.replicas} pods are separate servers that do not share writes",
             "configure replication or use an operator; for a single server, set spec.replicas: 1",
         )
 
 
-def member_names(container: Container) -> Iterator[Mistake]:
+def member_names(container: Container) -> Iterator[Finding]:
     """A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names."""
     pod = container.pod
     stateful_sets = pod.scope.by_name("apps", "StatefulSet", pod.namespace)
@@ -151,8 +148,7 @@ def member_names(container: Container) -> Iterator[Mistake]:
             governing = value_at(stateful_sets.get(name), "spec.serviceName")
             is_own_service = f"{name}-{ordinal}" in services or service == pod.namespace
             if governing and service != governing and service in services and not is_own_service:
-                yield Mistake(
-                    mistakes.MEMBERS,
+                yield mistakes.MEMBERS.failed(
                     f"member-name:{name}",
                     location.at_line(text.count("\n", 0, match.start())),
                     f"{match[0]} does not resolve, because StatefulSet {name} has serviceName: {governing}",

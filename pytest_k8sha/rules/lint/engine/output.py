@@ -101,4 +101,5 @@ def _result(finding: LintFinding, index: int) -> dict[str, Any]:
         "level": finding.severity,
         "message": {"text": f"{message}. Remedy: {finding.remedy}."},
         "locations": [location],
+        **({"properties": {"object": finding.object.as_dict()}} if finding.object else {}),
     }

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.lint.engine import structure
-from pytest_k8sha.rules.lint.engine.finding import Report
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Report
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
 from pytest_k8sha.rules.lint.files import STDIN
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
 from pytest_k8sha.rules.lint.objects import CODES
 from pytest_k8sha.rules.lint.tenants.rules import DEFINITION, SCHEMA
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
@@ -27,23 +27,22 @@ GROUP, KIND = "apiextensions.k8s.io", "CustomResourceDefinition"
 _OBJECT_FIELDS = ("apiVersion", "kind", "metadata")
 
 
-def definition(crd: Object, scope: Scope) -> Iterator[Mistake]:
-    spec, at = crd.get("spec") or {}, Location(crd, ("spec",))
+def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
+    spec, at = crd.get("spec") or {}, FieldPath(crd, ("spec",))
     group, plural, versions = spec.get("group"), value_at(spec, "names.plural"), spec.get("versions")
     if not (group and plural and versions):
         return  # a patch
     if name_of(crd) != f"{plural}.{group}":
         message = "the API server rejects a name other than PLURAL.GROUP"
-        yield Mistake(DEFINITION, "wrong-name", Location(crd, ("metadata", "name")), message, f"write {plural}.{group}")
+        yield DEFINITION.failed("wrong-name", FieldPath(crd, ("metadata", "name")), message, f"write {plural}.{group}")
     if (stored := sum(version.get("storage") is True for version in versions)) != 1:
         message = f"the API server rejects it, because {stored} versions have storage: true"
-        yield Mistake(DEFINITION, "storage-versions", at / "versions", message, "set it on exactly one version")
+        yield DEFINITION.failed("storage-versions", at / "versions", message, "set it on exactly one version")
     used = {obj["apiVersion"] for obj in scope.objects(group, value_at(spec, "names.kind"))}
     for index, version in enumerate(versions):
         has_status = value_at(version, "schema.openAPIV3Schema.properties.status.properties")
         if has_status and value_at(version, "subresources.status") is None and f"{group}/{version['name']}" in used:
-            yield Mistake(
-                DEFINITION,
+            yield DEFINITION.failed(
                 "no-status-subresource",
                 at / "versions" / index / "schema" / "openAPIV3Schema" / "properties" / "status",
                 "status is not a subresource: a user who may edit the spec may also write the status, and a "

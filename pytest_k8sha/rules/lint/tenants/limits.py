@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.tenants.rules import NOT_ENFORCED
 from pytest_k8sha.rules.tenancy.quota_scopes import scopes_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -46,18 +47,17 @@ _POD_SECURITY = "pod-security.kubernetes.io/"
 _MODES, _LEVELS = ("enforce", "audit", "warn"), ("privileged", "baseline", "restricted")
 
 
-def quota_mistakes(spec: Object, at: Location) -> Iterator[Mistake]:
+def quota_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
     """Yields the mistakes in the spec of a ResourceQuota, which may be part of a custom resource."""
     names = [name for name in spec.get("hard") or {} if "/" not in name and "$" not in name]
     standard = [name for name in names if name in _STANDARD or name.startswith(_HUGE_PAGES)]
     for name in (name for name in names if name not in standard):
         remedy = "write a standard name such as requests.cpu, or count/RESOURCE.GROUP such as count/deployments.apps"
         message = f"a quota cannot limit {name}"
-        yield Mistake(NOT_ENFORCED, f"unknown-resource:{name}", at / "hard" / name, message, remedy)
+        yield NOT_ENFORCED.failed(f"unknown-resource:{name}", at / "hard" / name, message, remedy)
     for scope in dict.fromkeys(scope.name for scope in scopes_of(spec) if scope.name in _IN_SCOPE):
         if outside := [name for name in standard if name not in _IN_SCOPE[scope]]:
-            yield Mistake(
-                NOT_ENFORCED,
+            yield NOT_ENFORCED.failed(
                 f"resource-outside-scope:{scope}",
                 at / ("scopes" if scope in (spec.get("scopes") or ()) else "scopeSelector"),
                 f"the API server rejects the whole quota, because the scope {scope} does not apply to "
@@ -66,11 +66,11 @@ def quota_mistakes(spec: Object, at: Location) -> Iterator[Mistake]:
             )
 
 
-def resource_quota(quota: Object, _: Scope) -> Iterator[Mistake]:
-    return quota_mistakes(quota.get("spec") or {}, Location(quota, ("spec",)))
+def resource_quota(quota: Object, _: Scope) -> Iterator[Finding]:
+    return quota_mistakes(quota.get("spec") or {}, FieldPath(quota, ("spec",)))
 
 
-def limit_mistakes(spec: Object, at: Location) -> Iterator[Mistake]:
+def limit_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
     """Yields the mistakes in the spec of a LimitRange, which may be part of a custom resource."""
     for index, item in enumerate(spec.get("limits") or []):
         location = at / "limits" / index
@@ -81,18 +81,17 @@ def limit_mistakes(spec: Object, at: Location) -> Iterator[Mistake]:
         for key in ("default", "defaultRequest"):
             if item.get("type") == "Pod" and fields[key]:
                 message = f"the API server rejects {key} for the type Pod"
-                yield Mistake(NOT_ENFORCED, "pod-default", location / key, message, "move it to the type Container")
+                yield NOT_ENFORCED.failed("pod-default", location / key, message, "move it to the type Container")
         for low, high in combinations(_ASCENDING, 2):
             for name in sorted(fields[low].keys() & fields[high].keys()):
                 if fields[low][name] > fields[high][name]:
                     message = f"the API server rejects it, because {low} of {name} is greater than {high}"
                     remedy = f"keep the order {' <= '.join(_ASCENDING)}"
-                    yield Mistake(NOT_ENFORCED, f"limits-out-of-order:{name}", location / low / name, message, remedy)
+                    yield NOT_ENFORCED.failed(f"limits-out-of-order:{name}", location / low / name, message, remedy)
         for name, ratio in fields["maxLimitRequestRatio"].items():
             limit, request = (fields["default"] or fields["max"]).get(name), fields["defaultRequest"].get(name)
             if item.get("type") == "Container" and limit and request and limit / request > ratio:
-                yield Mistake(
-                    NOT_ENFORCED,
+                yield NOT_ENFORCED.failed(
                     f"defaults-exceed-ratio:{name}",
                     location / "maxLimitRequestRatio" / name,
                     f"the default limit of {name} is {float(limit / request):g} times the default request, so each "
@@ -101,12 +100,12 @@ def limit_mistakes(spec: Object, at: Location) -> Iterator[Mistake]:
                 )
 
 
-def limit_range(limits: Object, _: Scope) -> Iterator[Mistake]:
-    return limit_mistakes(value_at(limits, "spec") or {}, Location(limits, ("spec",)))
+def limit_range(limits: Object, _: Scope) -> Iterator[Finding]:
+    return limit_mistakes(value_at(limits, "spec") or {}, FieldPath(limits, ("spec",)))
 
 
-def pod_security(namespace: Object, _: Scope) -> Iterator[Mistake]:
-    at = Location(namespace, ("metadata", "labels"))
+def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
+    at = FieldPath(namespace, ("metadata", "labels"))
     labels = {key: value for key, value in labels_of(namespace).items() if key.startswith(_POD_SECURITY)}
     for key, value in labels.items():
         mode = key.removeprefix(_POD_SECURITY)
@@ -120,9 +119,9 @@ def pod_security(namespace: Object, _: Scope) -> Iterator[Mistake]:
             remedy = "" if re.fullmatch(r"latest|v1\.(0|[1-9]\d*)", value) else "use latest or a version such as v1.34"
         if remedy:
             message = f"the API server rejects the label {key}={value}"
-            yield Mistake(NOT_ENFORCED, f"invalid-pod-security-label:{mode}", at / key, message, remedy)
+            yield NOT_ENFORCED.failed(f"invalid-pod-security-label:{mode}", at / key, message, remedy)
     reporting = [key for key in (f"{_POD_SECURITY}warn", f"{_POD_SECURITY}audit") if labels.get(key) in _LEVELS[1:]]
     if reporting and f"{_POD_SECURITY}enforce" not in labels:
         message = "Pod Security only reports violations, unless the cluster enforces a default level"
         remedy = f"first correct the pods that it reports, then add the label {_POD_SECURITY}enforce"
-        yield Mistake(NOT_ENFORCED, "pod-security-not-enforced", at / reporting[0], message, remedy, "note")
+        yield NOT_ENFORCED.failed("pod-security-not-enforced", at / reporting[0], message, remedy, "note")

@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.tenants.rules import PEERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -20,18 +21,18 @@ DNS_PODS = {"kube-dns", "coredns"}
 """The values of the label ``k8s-app`` on the cluster's DNS servers."""
 
 
-def network_policy(policy: Object, scope: Scope) -> Iterator[Mistake]:
-    return policy_mistakes(policy.get("spec") or {}, Location(policy, ("spec",)), scope)
+def network_policy(policy: Object, scope: Scope) -> Iterator[Finding]:
+    return policy_mistakes(policy.get("spec") or {}, FieldPath(policy, ("spec",)), scope)
 
 
-def policy_mistakes(spec: Object, at: Location, scope: Scope) -> Iterator[Mistake]:
+def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Yields the mistakes in the spec of a NetworkPolicy, which may be part of a custom resource."""
     for direction, key in (("ingress", "from"), ("egress", "to")):
         rules, types = spec.get(direction) or [], spec.get("policyTypes")
         if rules and types and direction.title() not in types:
             message = f"the {direction} rules have no effect, because policyTypes does not list {direction.title()}"
             remedy = f"first check that they allow all {direction} traffic in use, then add {direction.title()}"
-            yield Mistake(PEERS, f"rules-ignored:{direction}", at / direction, message, remedy)
+            yield PEERS.failed(f"rules-ignored:{direction}", at / direction, message, remedy)
             continue
         for index, rule in enumerate(rules):
             location, peers = at / direction / index / key, rule.get(key) or []
@@ -53,23 +54,22 @@ def _is_every_pod(peer: Object) -> bool:
     return "namespaceSelector" in peer and all(_is_empty(selector) for selector in peer.values())
 
 
-def _all_namespaces(direction: str, at: Location) -> Mistake:
+def _all_namespaces(direction: str, at: FieldPath) -> Finding:
     message = "an empty namespaceSelector selects the pods of all namespaces, including those of other tenants"
     remedy = f"select the namespaces by {NAME_LABEL}"
     if direction == "egress":
         message += ", and no address outside the cluster"
         remedy += "; for the internet, use an ipBlock that excepts the pod, node and link-local ranges"
-    return Mistake(PEERS, f"all-namespaces:{direction}", at / "namespaceSelector", message, remedy)
+    return PEERS.failed(f"all-namespaces:{direction}", at / "namespaceSelector", message, remedy)
 
 
-def _name_label(peer: Object, at: Location, scope: Scope) -> Iterator[Mistake]:
+def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Helm sets the label ``name`` on a namespace that it creates, so it may exist on one that is not in the files."""
     name = value_at(peer, "namespaceSelector.matchLabels.name")
     namespaces = scope.by_name("", "Namespace")
     if not name or any(labels_of(namespace).get("name") == name for namespace in namespaces.values()):
         return
-    yield Mistake(
-        PEERS,
+    yield PEERS.failed(
         f"namespace-name-label:{name}",
         at / "namespaceSelector" / "matchLabels" / "name",
         f"neither Kubernetes nor these manifests set the label name={name}, and without it the peer selects nothing",
@@ -78,17 +78,17 @@ def _name_label(peer: Object, at: Location, scope: Scope) -> Iterator[Mistake]:
     )
 
 
-def _dns_peers(peers: list[Object], at: Location) -> Iterator[Mistake]:
+def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
     for number, peer in enumerate(peers):
         if peer.keys() == {"podSelector"} and value_at(peer, "podSelector.matchLabels.k8s-app") in DNS_PODS:
             message = "a podSelector without a namespaceSelector selects pods of the policy's own namespace, not DNS"
             if any(other.keys() == {"namespaceSelector"} for other in peers):
                 message += "; the separate namespaceSelector allows all pods of its namespaces"
             remedy = f"put the podSelector and a namespaceSelector for {NAME_LABEL}: kube-system in one list item"
-            yield Mistake(PEERS, "selectors-not-combined", at / number / "podSelector", message, remedy)
+            yield PEERS.failed("selectors-not-combined", at / number / "podSelector", message, remedy)
 
 
-def _dns_protocols(spec: Object, at: Location, scope: Scope) -> Iterator[Mistake]:
+def _dns_protocols(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Another policy of the namespace may allow the other protocol."""
     namespace = at.obj["metadata"].get("namespace", "")
     specs = [
@@ -108,5 +108,5 @@ def _dns_protocols(spec: Object, at: Location, scope: Scope) -> Iterator[Mistake
         if any(port.get("port") == DNS_PORT for port in rule.get("ports") or []):
             message = f"port {DNS_PORT} is not allowed for {missing}, so {effect}"
             remedy = f"allow port {DNS_PORT} for both UDP and TCP"
-            yield Mistake(PEERS, f"dns-without:{missing}", at / "egress" / index / "ports", message, remedy)
+            yield PEERS.failed(f"dns-without:{missing}", at / "egress" / index / "ports", message, remedy)
             return

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.rules.lint.api_versions import GROUPS, SERVED
-from pytest_k8sha.rules.lint.mistakes import Location, Mistake
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.tenants.rules import EMPTY_RULE, WIDE_ROLE
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
@@ -17,6 +17,7 @@ from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -75,7 +76,7 @@ def _role_of(binding: Object, scope: Scope) -> Object:
     return scope.by_name(RBAC, reference["kind"], namespace).get(reference["name"], {})
 
 
-def role_binding(binding: Object, scope: Scope) -> Iterator[Mistake]:
+def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
     subjects = binding.get("subjects") or []
     if not any(s["kind"] in {"User", "Group"} and not s["name"].startswith("system:") for s in subjects):
         return
@@ -84,12 +85,12 @@ def role_binding(binding: Object, scope: Scope) -> Iterator[Mistake]:
     is_read_only = all(set(rule["verbs"]) <= set(_READ) for rule in rules)
     writes_secrets = any(_allowed(rule, _pairs(_WRITE, "", "secrets")) for rule in rules)
     for index, rule in enumerate(rules):
-        at = Location(role, ("rules", index, "resources"))
+        at = FieldPath(role, ("rules", index, "resources"))
         for code, (pairs, consequence) in _DANGEROUS.items():
             if allowed := _allowed(rule, pairs):
                 resources = " and ".join(dict.fromkeys(pair.resource for pair in allowed))
                 message = f"its users may {allowed[0].verb} {resources}, and so {consequence}"
-                yield Mistake(WIDE_ROLE, code, at, message, f"allow only get, list and watch on {resources}")
+                yield WIDE_ROLE.failed(code, at, message, f"allow only get, list and watch on {resources}")
         if not _allowed(rule, _READS_SECRETS) or writes_secrets:
             continue
         if is_read_only and "*" in rule["resources"]:
@@ -98,15 +99,15 @@ def role_binding(binding: Object, scope: Scope) -> Iterator[Mistake]:
                 "is enough before Kubernetes 1.35"
             )
             remedy = "list the resources by name, or bind the ClusterRole view"
-            yield Mistake(WIDE_ROLE, "viewer-reads-secrets", at, message, remedy)
+            yield WIDE_ROLE.failed("viewer-reads-secrets", at, message, remedy)
         else:
             message = "its users may read the values of all Secrets in the namespace; list and watch return them too"
             remedy = "remove secrets, or allow get on the ones that they need with resourceNames"
-            yield Mistake(WIDE_ROLE, "reads-secrets", at, message, remedy, None if is_read_only else "note")
+            yield WIDE_ROLE.failed("reads-secrets", at, message, remedy, None if is_read_only else "note")
     yield from _stronger_accounts(binding, role, scope)
 
 
-def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[Mistake]:
+def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[Finding]:
     """A pod may run as any service account of its namespace. Reports an account that shares a binding with users, and
     so has the permissions of a person, if that binding allows writes that this one does not."""
     rules, namespace = role.get("rules") or [], binding["metadata"]["namespace"]
@@ -123,10 +124,9 @@ def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[
         gained = [pair for pair in gained if not any(_allowed(rule, [pair]) for rule in rules)]
         if accounts and other_users and gained and not users <= other_users:
             account = accounts[0]["name"]
-            yield Mistake(
-                WIDE_ROLE,
+            yield WIDE_ROLE.failed(
                 f"runs-as-stronger-account:{account}",
-                Location(role, ("rules", index, "verbs")),
+                FieldPath(role, ("rules", index, "verbs")),
                 f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, which "
                 f"may {gained[0].verb} {gained[0].what} (TEN-ESC-004)",
                 f"move {account} to a namespace where they cannot create pods, and name it there in RoleBinding "
@@ -134,7 +134,7 @@ def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[
             )
 
 
-def role_rules(role: Object, _: Scope) -> Iterator[Mistake]:
+def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
     """Another API group may have a resource of the same name, so only rules for built-in groups are judged. Rules for
     the removed group ``extensions`` are kept on purpose."""
     rules = role.get("rules") or []
@@ -150,10 +150,9 @@ def role_rules(role: Object, _: Scope) -> Iterator[Mistake]:
             intended = [Pair(verb, _GROUP_OF[plural], plural) for verb in rule["verbs"]]
             if all(any(Rule.of(other).matches(pair) for other in rules) for pair in intended):
                 continue
-            yield Mistake(
-                EMPTY_RULE,
+            yield EMPTY_RULE.failed(
                 f"no-such-resource:{name}",
-                Location(role, ("rules", index, "resources", number)),
+                FieldPath(role, ("rules", index, "resources", number)),
                 f"none of the rule's API groups has the resource {name}",
                 f'if the permission is needed, name {plural} in a rule for the API group "{_GROUP_OF[plural]}"',
             )

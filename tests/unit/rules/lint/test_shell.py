@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.core import processes
 from pytest_k8sha.rules.lint.containers import backups, shell
 from pytest_k8sha.rules.lint.containers.pods import script_of
-from pytest_k8sha.rules.lint.mistakes import Location
+from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 
 @pytest.mark.parametrize(
@@ -109,5 +109,5 @@ def test_a_hidden_failure_is_reported_exactly_if_bash_exits_with_0(text: str, tm
     (tmp_path / "pg_dump").symlink_to(shutil.which("false") or "")
     environment = {"PATH": f"{tmp_path}{os.pathsep}{os.defpath}"}
     code = processes.run([bash, "-c", text], timeout=30, env=environment, cwd=tmp_path, check=False).code
-    mistakes = list(backups.script_mistakes(script_of(["bash", "-c", text], [Location({})] * 3, "command")))
+    mistakes = list(backups.script_mistakes(script_of(["bash", "-c", text], [FieldPath({})] * 3, "command")))
     assert bool(mistakes) == (code == 0)
