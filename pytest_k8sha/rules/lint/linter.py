@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.core import garbage_collection
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.lint import (
     api_versions,
     config_files,
@@ -154,34 +155,26 @@ def _are_distinct(manifests: Iterable[Manifest]) -> bool:
     return all(paths.setdefault((m.group, m.kind, m.namespace, m.name), m.path) == m.path for m in manifests)
 
 
-class _Subjects:
-    """Finds the manifest that a result is about. A subject begins with ``Kind namespace/name``."""
+def _by_object(manifests: Sequence[Manifest]) -> dict[tuple[str, str, str], Manifest]:
+    """Indexes manifests by kind, namespace and name. Where two API groups have the same kind, such as Service or
+    Gateway, the rules are about Kubernetes' own."""
+    ordered = sorted(manifests, key=lambda m: "." not in m.group or m.group.endswith(".k8s.io"))
+    return {(manifest.kind, manifest.namespace, manifest.name): manifest for manifest in ordered}
 
-    def __init__(self, manifests: Sequence[Manifest]) -> None:
-        self._by_name: dict[str, Manifest] = {}
-        # Where two API groups have the same kind, such as Service or Gateway, the rules are about Kubernetes' own.
-        for manifest in sorted(manifests, key=lambda m: "." not in m.group or m.group.endswith(".k8s.io")):
-            self._by_name[f"{manifest.kind} {manifest.namespace}/{manifest.name}"] = manifest
-            if not manifest.namespace:
-                self._by_name[f"{manifest.kind} {manifest.name}"] = manifest
 
-    def find(self, subject: str) -> Manifest | None:
-        """Returns the manifest with the longest matching name, because the name of a Role or binding may contain
-        spaces."""
-        while subject:
-            if manifest := self._by_name.get(subject) or self._by_name.get(subject.rstrip(":,")):
-                return manifest
-            subject = subject.rpartition(" ")[0]
-        return None
+def _named_by(subject: str) -> ObjectRef | None:
+    match = re.match(r"(\w+) (\S+)/([^\s:,]+)", subject)
+    return ObjectRef(match[1], match[3], match[2]) if match else None
 
 
 def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> Iterator[LintFinding]:
-    subjects, fixer = _Subjects(applied.manifests), fixes.Fixer(applied)
+    manifests, fixer = _by_object(applied.manifests), fixes.Fixer(applied)
     unchecked = {id(manifest): manifest for manifest in applied.manifests}
     for check, outcome in rules.judge(applied):
         if outcome.verdict is Verdict.NOT_EVALUATED:
             continue
-        manifest = subjects.find(outcome.subject) or subjects.find(outcome.name)
+        ref = outcome.object or _named_by(outcome.subject)
+        manifest = manifests.get((ref.kind, ref.namespace, str(ref.name))) if ref else None
         unchecked.pop(id(manifest), None)
         if outcome.verdict is Verdict.INCONCLUSIVE:
             result.unknown.append((check, outcome.subject, outcome.seen))

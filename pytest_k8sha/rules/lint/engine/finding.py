@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal, Self, cast
 
-from pytest_k8sha.core.finding import Finding, Location
+from pytest_k8sha.core import finding as core
 from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class FieldPath:
         return node
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, slots=True, eq=False)
 class Rule(str):
     """A lint rule. Its ``id`` is stable and never reused. As a string, which `Finding.rule` holds, a rule is its id.
 
@@ -66,7 +66,7 @@ class Rule(str):
     page: str = ""
 
     def __new__(cls, id: str, *_: object, **__: object) -> Self:  # noqa: A002
-        return super().__new__(cls, id)
+        return str.__new__(cls, id)
 
     @property
     def anchor(self) -> str:
@@ -75,31 +75,31 @@ class Rule(str):
 
     def failed(
         self, code: str, at: FieldPath, message: str, remedy: str = "", severity: Severity | None = None
-    ) -> Finding:
+    ) -> core.Finding:
         """Returns a violation with a cause code. ``remedy`` and ``severity`` replace those of the rule. The texts may
         name programs, variables, users and paths, but never quote a script or a value, which may contain a password."""
         ref = ObjectRef.of(at.obj) if "kind" in at.obj and isinstance(at.obj.get("metadata"), dict) else None
         path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in at.path).removeprefix(".")
-        location = Location(path, at.file.name if at.file else "", 0 if at.line is None else at.line + 1, at)
+        location = core.Location(path, at.file.name if at.file else "", 0 if at.line is None else at.line + 1, at)
         details: dict[str, Any] = {"code": code, "object": ref, "location": location, "severity": severity}
-        return Finding(str(ref or location.file), Verdict.FAILED, message, self, remedy or self.remedy, **details)
+        return core.Finding(str(ref or location.file), Verdict.FAILED, message, self, remedy or self.remedy, **details)
 
     def finding(self, path: str, line: int, column: int, field: str, message: str) -> LintFinding:
         """Returns a finding with this rule's severity and remedy."""
         return LintFinding(path, line, column, self, self.severity, field, message, self.remedy)
 
 
-def source_of(finding: Finding) -> FieldPath:
+def source_of(finding: core.Finding) -> FieldPath:
     """Returns the field that was passed to `Rule.failed`."""
     return cast("FieldPath", finding.location.source)
 
 
-def severity_of(finding: Finding) -> Severity:
+def severity_of(finding: core.Finding) -> Severity:
     """Returns the severity of a lint rule's finding."""
     return cast("Severity", finding.severity or cast("Rule", finding.rule).severity)
 
 
-def moved(finding: Finding, at: FieldPath, prefix: str = "") -> Finding:
+def moved(finding: core.Finding, at: FieldPath, prefix: str = "") -> core.Finding:
     """Returns a lint rule's finding for another field, with a prefix before its message."""
     severity = cast("Severity | None", finding.severity)
     return cast("Rule", finding.rule).failed(finding.code, at, prefix + finding.seen, finding.remedy, severity)
@@ -133,7 +133,7 @@ class LintFinding:
     object: ObjectRef | None = None
 
     @staticmethod
-    def of(finding: Finding, path: str, place: tuple[int, int], field: str, message: str) -> LintFinding:
+    def of(finding: core.Finding, path: str, place: tuple[int, int], field: str, message: str) -> LintFinding:
         """Places a lint rule's finding at a line and column."""
         rule, severity, remedy = cast("Rule", finding.rule), severity_of(finding), finding.remedy
         return LintFinding(path, *place, rule, severity, field, message, remedy, (), finding.code, finding.object)
