@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.lint import skipped
@@ -121,7 +121,7 @@ def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
 
 def _place(finding: Finding) -> tuple[TextFile, int]:
     at = source_of(finding)
-    return cast("TextFile", at.file), at.line or 0
+    return at.file, at.line or 0
 
 
 def findings_in(files: Iterable[TextFile]) -> list[LintFinding]:

@@ -10,7 +10,6 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.text_files import TextFile
 
 Severity = Literal["error", "warning", "note"]
 
@@ -30,8 +29,8 @@ class FieldPath:
     line: int | None = None
     node: Node | None = None
     """In a configuration file, the parsed YAML at which ``path`` starts; by default its root."""
-    file: TextFile | None = None
-    """The file that has ``line``, if it is not YAML."""
+    file: Any = None
+    """In a configuration file that is not YAML, the `TextFile` that has ``line``."""
 
     def __truediv__(self, step: str | int) -> FieldPath:
         return FieldPath(self.obj, (*self.path, step), self.container)
