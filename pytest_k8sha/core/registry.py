@@ -235,11 +235,12 @@ def _resolve(system: System, entries: Iterable[object]) -> list[Any]:
 
 
 def _conforms(item: object, expected: Any) -> bool:
-    is_class = get_origin(expected) is type
-    if is_class:
+    wants_class = get_origin(expected) is type
+    if wants_class:
         [expected] = get_args(expected)
-    if is_class != isinstance(item, type) and expected is not object:
-        return False
     if Protocol in expected.__bases__:
-        return all(hasattr(item, member) for member in vars(expected) if not member.startswith("_"))
-    return issubclass(item if isinstance(item, type) else type(item), expected)
+        members = [member for member in vars(expected) if not member.startswith("_")]
+        return wants_class == isinstance(item, type) and all(hasattr(item, member) for member in members)
+    if wants_class:
+        return isinstance(item, type) and issubclass(item, expected)
+    return isinstance(item, expected)

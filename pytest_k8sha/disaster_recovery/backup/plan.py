@@ -6,6 +6,7 @@ Every section is optional. Without a section, its checks create a backup themsel
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -20,7 +21,7 @@ from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
 BUMP = 1_000_000_000
 """The number of revisions that a restore skips. At 1,500 changes per second, a cluster takes a week to use them
@@ -273,7 +274,9 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
     return cast("type[Plan]", model)
 
 
-RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint("StorageSystem.plan_validators")
+RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint(
+    "StorageSystem.plan_validators", Callable
+)
 
 
 def load(path: Path) -> Plan:

@@ -7,6 +7,7 @@ the Secret, provided that the controller is known to use it, and keeps only the 
 from __future__ import annotations
 
 import base64
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -30,7 +31,7 @@ from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.model import ObjectRef
@@ -138,7 +139,7 @@ class CertificateSources:
 
 
 TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] = ExtensionPoint(
-    "IngressSystem.tls_hosts"
+    "IngressSystem.tls_hosts", Callable
 )
 """Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -19,7 +20,7 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, positive_con
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 API = "networking.k8s.io"
 
 ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint(
-    "IngressSystem.host_checks"
+    "IngressSystem.host_checks", Callable
 )
 """Each checks that the routes of the first tenant cannot serve a host of the second."""
 

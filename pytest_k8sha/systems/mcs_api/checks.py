@@ -3,6 +3,7 @@ serve it and no lost cluster."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,7 +18,7 @@ from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+    from collections.abc import Collection, Iterable, Iterator, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
@@ -36,7 +37,7 @@ READ_TIMEOUT = 30.0
 """Timeout in seconds for reading a cluster's exports and imports."""
 
 INTERNAL_IMPORTS: ExtensionPoint[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] = ExtensionPoint(
-    "AddOn.internal_imports"
+    "AddOn.internal_imports", Callable
 )
 """Functions that yield the imports that an implementation keeps for itself. Each gets the imports of one cluster and
 the services of the fleet, all by NAMESPACE/NAME."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Protocol
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
@@ -59,7 +60,9 @@ class DumpBucket(Protocol):
         """Yields the content in chunks."""
 
 
-DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = ExtensionPoint("StorageSystem.dump_buckets")
+DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = ExtensionPoint(
+    "StorageSystem.dump_buckets", Callable
+)
 
 
 def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "") -> list[Dump]:
