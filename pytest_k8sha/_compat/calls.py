@@ -94,6 +94,17 @@ def timeline(init: Any, self: Any, *args: Any, **fields: Any) -> None:
     init(self, **fields)
 
 
+def trial_fields(init: Any, self: Any, *args: Any, **fields: Any) -> None:
+    """An earlier name overrides the current one, because `dataclasses.replace` passes both."""
+    for old, new in (("demand", "threshold"), ("felt", "objective_text"), ("film", "recorder")):
+        if old in fields:
+            fields[new] = fields.pop(old)
+    init(self, *args, **fields)
+
+
+objective_text = property(lambda self: self.objective_text)
+recorder = property(lambda self: self.recorder)
+threshold = property(lambda self: self.threshold)
 timeline_demands = property(lambda timeline: timeline.objective)
 session_told = property(lambda session: session.reported_clusters)
 finding_ok = property(lambda finding: {"passed": True, "failed": False}.get(finding.verdict))

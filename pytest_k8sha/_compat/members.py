@@ -30,6 +30,16 @@ MEMBERS = {
         **{f"{name}.__init__": f":{name.lower()}" for name in ("Clause", "Fault", "Timeline", "Window")},
         "Timeline.demands": ":timeline_demands",
     },
+    "faults.probes.traffic_thresholds": {
+        "TrialThreshold.__init__": ":trial_fields",
+        "TrialThreshold.felt": ":objective_text",
+    },
+    "suites.availability.draining": {"DrainResult.__init__": ":trial_fields", "DrainResult.demand": ":threshold"},
+    "suites.availability.node_loss": {
+        "NodeLossResult.__init__": ":trial_fields",
+        "NodeLossResult.demand": ":threshold",
+        "NodeLossResult.film": ":recorder",
+    },
     "suites.availability.loss_measurement": {"LossMeasurement.unsteady": "judge_unsteady"},
     "suites.availability.pod_loss": {"PodTarget.see": "record_pod"},
     "suites.availability.pod_rescheduling": {"AffectedWorkload.stays": "tolerates_loss"},

@@ -27,6 +27,7 @@ NAMES = {
         "OVER": "DEFAULT_WINDOW",
     },
     "faults.chaos.effects.before_after": {
+        "Object": "clusters.kube.resources:Object",
         "ASKED": "BASELINE_ATTEMPTS",
         "NORMAL": "BASELINE_TIMEOUT",
         "PATIENCE": "RESPONSE_TIMEOUT",
@@ -36,6 +37,7 @@ NAMES = {
     },
     "faults.chaos.effects.clock_skew": {"LEAST": "MIN_OFFSET", "told": "server_date"},
     "faults.chaos.effects.meters": {
+        "Object": "clusters.kube.resources:Object",
         "Each": "TargetsMeter",
         "InTurn": "SequentialMeter",
         "STATISTICS": "STATS_TIMEOUT",
@@ -44,7 +46,11 @@ NAMES = {
         "unfelt": "effect_absent",
         "unknown": "effect_unknown",
     },
-    "faults.chaos.engines.nodes": {"PASSING": "CONDITION_TAINT_PREFIX", "taken": "node_fault_spec"},
+    "faults.chaos.engines.nodes": {
+        "Object": "clusters.kube.resources:Object",
+        "PASSING": "CONDITION_TAINT_PREFIX",
+        "taken": "node_fault_spec",
+    },
     "faults.chaos.engines.pods": {"AT_ONCE": "MAX_PARALLEL"},
     "faults.chaos.experiment": {"LOOK_EVERY": "ABORT_POLL_INTERVAL", "STILL": "RECHECK_TIMEOUT"},
     "faults.chaos.lint.catalogue": {
@@ -226,7 +232,7 @@ NAMES = {
         "Way": "AgentTunnel",
     },
     "faults.probes.pod_requests": {"NO": "TARGET_ERRORS"},
-    "faults.probes.split_brain": {"rivals": "find_split_brain", "turns": "writer_terms"},
+    "faults.probes.split_brain": {"Taken": "AcknowledgedWrite", "rivals": "find_split_brain", "turns": "writer_terms"},
     "faults.probes.state_recorder": {
         "EVERY": "POLL_INTERVAL",
         "Film": "StateRecorder",
@@ -250,7 +256,11 @@ NAMES = {
         "node_port_service": "faults.probes.node_ports:node_port_service",
         "twin": "faults.probes.node_ports:node_port_service",
     },
-    "faults.probes.traffic_thresholds": {"NOTHING": "NO_ERRORS", "REPLACED": "BRIEF_OUTAGE"},
+    "faults.probes.traffic_thresholds": {
+        "Demand": "TrialThreshold",
+        "NOTHING": "NO_ERRORS",
+        "REPLACED": "BRIEF_OUTAGE",
+    },
     "faults.probes.transition": {"Moment": "ObservedTransition"},
     "clusters.providers.local.control": {"LocalFaults": "clusters.providers.local.faults:LocalFaults"},
     "clusters.providers.local.layout": {
@@ -282,14 +292,16 @@ NAMES = {
     "suites.availability.broken_workloads": {"RESTARTS": "CRASH_LOOP_RESTARTS"},
     "suites.availability.certificates": {"PATIENCE": "HANDSHAKE_TIMEOUT", "judge": "judge_validity"},
     "suites.availability.cluster_dns": {
+        "Object": "clusters.kube.resources:Object",
         "SETTLE": "RECOVERY_TIMEOUT",
         "SPACE": "NAMESPACE",
         "WATCHED": "OBSERVE_FOR",
         "asked": "dns_probe",
     },
-    "suites.availability.control_plane_loss": {"HOLD": "QUORUM_LOSS_SECONDS"},
+    "suites.availability.control_plane_loss": {"Bench": "LossMeasurement", "HOLD": "QUORUM_LOSS_SECONDS"},
     "suites.availability.control_plane_thresholds": {"UNITS": "_compat.constants:THRESHOLD_UNITS"},
     "suites.availability.data_persistence": {
+        "outlive": "check_data_after_restart",
         "FOLDER": "DATA_ANNOTATION",
         "Place": "DataFolder",
         "wipe": "remove_marker",
@@ -306,7 +318,11 @@ NAMES = {
         "BEHIND": "MAX_REPLICATION_LAG",
         "PLUGS": "_compat.system_constants:PLUGS",
     },
-    "suites.availability.draining": {"not_in_vain": "require_workloads", "worker": "choose_worker"},
+    "suites.availability.draining": {
+        "Drained": "DrainResult",
+        "not_in_vain": "require_workloads",
+        "worker": "choose_worker",
+    },
     "suites.availability.encryption_and_audit": {"ARRIVES": "AUDIT_TIMEOUT"},
     "suites.availability.etcd": {
         "FULL": "systems.etcd.member_checks:NEARLY_FULL",
@@ -327,14 +343,30 @@ NAMES = {
         "look": "judge_hosts",
         "of_listener": "systems.gateway_api.tls_host_finders:of_listener",
     },
-    "suites.availability.ingress_controllers": {"KNOWN": "_compat.system_constants:KNOWN"},
-    "suites.availability.leader_election": {"ENDS": "FAULT_DESCRIPTIONS", "Succession": "LeaderChange"},
+    "suites.availability.ingress_controllers": {
+        "told": "find_by_annotation",
+        "published": "find_by_address",
+        "labelled": "find_by_labels",
+        "Gate": "ServedIngress",
+        "gates": "served_ingresses",
+        "KNOWN": "_compat.system_constants:KNOWN",
+    },
+    "suites.availability.leader_election": {
+        "silence": "freeze_leaders",
+        "replace": "kill_leaders",
+        "ENDS": "FAULT_DESCRIPTIONS",
+        "Succession": "LeaderChange",
+    },
     "suites.availability.node_loss": {
+        "Lost": "NodeLossResult",
+        "keeper": "node_with_stateful_pods",
         "FREED": "RECREATE_TIMEOUT",
         "Share": "AffectedWorkload",
         "UNDECIDED": "HOLD_BEFORE_TAINT",
     },
     "suites.availability.node_network_agents": {
+        "outlive": "check_agent_replacement",
+        "Object": "clusters.kube.resources:Object",
         "BARRED": "DENIED_TIMEOUT",
         "CLOSED": "ENFORCED_AFTER",
         "Door": "ReachablePod",
@@ -366,6 +398,7 @@ NAMES = {
         "TURNS": "MAX_PODS",
     },
     "suites.availability.rolling_update": {
+        "strand": "roll_out_unpullable_image",
         "HANGING": "MIN_STALL_SECONDS",
         "INIT_CONTAINER": "suites.availability.rollouts:INIT_CONTAINER",
         "KINDS": "suites.availability.rollouts:KINDS",
@@ -388,13 +421,17 @@ NAMES = {
         "keep": "delete_session_pods",
     },
     "suites.availability.storage": {
+        "Object": "clusters.kube.resources:Object",
         "CEPH": "systems.rook.checks:CEPH",
         "LONGHORN": "systems.longhorn.checks:LONGHORN",
         "MINIO": "systems.minio.checks:MINIO",
         "SERVERS": "systems.minio.checks:MIN_SERVERS",
         "STALE": "systems.rook.checks:MAX_HEALTH_AGE",
     },
-    "suites.availability.volume_provisioning": {"DEFAULT": "DEFAULT_CLASS_ANNOTATION"},
+    "suites.availability.volume_provisioning": {
+        "Object": "clusters.kube.resources:Object",
+        "DEFAULT": "DEFAULT_CLASS_ANNOTATION",
+    },
     "suites.failover.endpoints": {"Visit": "EndpointReplies", "visit": "query_endpoints"},
     "suites.failover.fleet": {
         "PATIENCE": "READ_TIMEOUT",
@@ -408,10 +445,14 @@ NAMES = {
         "stayed": "suites.failover.switchover:unhealthy_target_refused",
         "unhealthy_target_refused": "suites.failover.switchover:unhealthy_target_refused",
     },
-    "suites.restore.backup_cronjobs": {"OFTEN": "MIN_SCHEDULE_INTERVAL", "wanted": "plans_to_check"},
+    "suites.restore.backup_cronjobs": {
+        "Object": "clusters.kube.resources:Object",
+        "OFTEN": "MIN_SCHEDULE_INTERVAL",
+        "wanted": "plans_to_check",
+    },
     "suites.restore.dumps": {"BESIDE": "MAX_PARALLEL", "NOTHING": "EMPTY_GZIP_BYTES", "weigh": "check_newest_dump"},
     "suites.restore.manifests": {"Subject": "BackupInspection"},
-    "suites.restore.rerun": {"LEFT": "JOB_TTL"},
+    "suites.restore.rerun": {"Object": "clusters.kube.resources:Object", "LEFT": "JOB_TTL"},
     "suites.restore.volumes": {
         "API": "systems.csi_snapshots.snapshots:API",
         "DEFAULT_CLASS": "systems.csi_snapshots.snapshots:DEFAULT_CLASS",
@@ -762,6 +803,9 @@ NAMES = {
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
     "rules.tenancy.usage": {"is_strange": "counts_unknown_kind"},
     "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
+    "faults.chaos.effects.connectivity": {"Object": "clusters.kube.resources:Object"},
+    "rules.workloads.spread": {"wishes": "spread_constraints"},
+    "rules.workloads.webhooks": {"Object": "clusters.kube.resources:Object"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.containers": {
         "DEFAULT_GRACE": "rules.workloads.container_shutdown:DEFAULT_GRACE",

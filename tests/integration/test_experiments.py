@@ -74,8 +74,8 @@ class Nothing(ChaosEngine):
 
     name = "nothing"
 
-    def __init__(self, *, felt: bool | None = False, lasting: bool = True, stuck: bool = False) -> None:
-        self.felt, self.lasting, self.stuck = felt, lasting, stuck
+    def __init__(self, *, effective: bool | None = False, lasting: bool = True, stuck: bool = False) -> None:
+        self.effective, self.lasting, self.stuck = effective, lasting, stuck
         self.calls: list[str] = []
 
     def resolve(self, order: ExperimentSpec) -> Candidates:  # noqa: ARG002 - part of the Protocol
@@ -92,7 +92,7 @@ class Nothing(ChaosEngine):
 
     def observe(self, plan: Plan) -> Observation:  # noqa: ARG002
         self.calls.append("observe")
-        return Observation(self.felt, "nothing happened")
+        return Observation(self.effective, "nothing happened")
 
     def lasts(self, plan: Plan) -> bool:  # noqa: ARG002
         return self.lasting
@@ -214,8 +214,8 @@ def test_the_preflight_refuses(cluster: Cluster, tmp_path: Path, spec: dict[str,
 
 def test_what_was_not_measured_was_not_injected(cluster: Cluster, tmp_path: Path) -> None:
     """A fault without effect, and one of which nothing can be seen, are inconclusive; both are taken back."""
-    for felt in (False, None):
-        engine = Nothing(felt=felt)
+    for effective in (False, None):
+        engine = Nothing(effective=effective)
         wanted = order("nil", "stop", members={"component": "etcd"}, proveWithin="300ms")
         with pytest.raises(
             Inconclusive, match=r"the effect of the fault was not measured within 0\.3 s: nothing happened"
@@ -227,10 +227,10 @@ def test_what_was_not_measured_was_not_injected(cluster: Cluster, tmp_path: Path
 
 def test_a_fault_that_ends_by_itself_is_inconclusive(cluster: Cluster, tmp_path: Path) -> None:
     """When the effect is gone before the fault is taken back, what was measured meanwhile means nothing."""
-    engine = Nothing(felt=True)
+    engine = Nothing(effective=True)
     made = experiment(cluster, tmp_path, order("short", "stop", members={"component": "etcd"}), engine=engine)
     with pytest.raises(Inconclusive, match="ended before it was undone"), made.running():
-        engine.felt = False
+        engine.effective = False
     assert engine.calls[-1] == "recover"
 
 
@@ -240,7 +240,7 @@ def test_a_fault_that_ends_by_itself_is_inconclusive(cluster: Cluster, tmp_path:
 )
 def test_an_abort_takes_back(cluster: Cluster, tmp_path: Path, said: Observation, phase: str) -> None:
     """From the injection on the abort predicate ends the fault at once when it holds, and when it has no data."""
-    engine = Nothing(felt=True)
+    engine = Nothing(effective=True)
     wanted = order("held", "stop", members={"component": "etcd"}, hold="5m")
 
     def abort() -> Observation:
@@ -255,7 +255,7 @@ def test_an_abort_takes_back(cluster: Cluster, tmp_path: Path, said: Observation
 
 def test_errors_on_the_way_back_are_all_told(cluster: Cluster, tmp_path: Path) -> None:
     """A fault that cannot be taken back is an error of its own, and a note beside an error that came before it."""
-    engine = Nothing(felt=True, stuck=True)
+    engine = Nothing(effective=True, stuck=True)
     wanted = order("stuck", "stop", members={"component": "etcd"})
     with pytest.raises(NotRecovered, match="it does not let go"):
         experiment(cluster, tmp_path, wanted, engine=engine).run()
@@ -269,7 +269,7 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
 ) -> None:
     """Where all is not well beforehand nothing is injected: it would be blamed for what was there before."""
     monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.3)
-    engine = Nothing(felt=True)
+    engine = Nothing(effective=True)
     wanted = order("ill", "stop", members={"component": "etcd"})
     ill = lambda: Observation(holds=False, seen="the shop is closed")  # noqa: E731
     with pytest.raises(Inconclusive, match=r"the steady state before the fault was not measured.*the shop is closed"):
@@ -280,7 +280,7 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
 def test_one_experiment_at_a_time(cluster: Cluster, tmp_path: Path) -> None:
     """A second experiment is told who holds the cluster: by the file on this machine, by the Lease on another one."""
     wanted = order("first", "stop", members={"component": "etcd"})
-    with experiment(cluster, tmp_path, wanted, engine=Nothing(felt=True)).running():
+    with experiment(cluster, tmp_path, wanted, engine=Nothing(effective=True)).running():
         with pytest.raises(lock.Locked, match="another process on this machine"):
             experiment(cluster, tmp_path, wanted, engine=Nothing()).run()
         elsewhere = Experiment(cluster, wanted, Nothing(), folder=tmp_path / "another-machine")
@@ -311,7 +311,7 @@ def test_an_expired_lock_is_taken_over(cluster: Cluster, tmp_path: Path) -> None
     }
     leases.create(stale, lock.NAMESPACE)
     wanted = order("next", "stop", members={"component": "etcd"})
-    with experiment(cluster, tmp_path, wanted, engine=Nothing(felt=True)).running():
+    with experiment(cluster, tmp_path, wanted, engine=Nothing(effective=True)).running():
         held = leases.get(lock.NAME, lock.NAMESPACE)
         assert held["spec"]["holderIdentity"].startswith("r-experiment/")
         assert held["metadata"]["labels"]["k8sha.dev/run"] == "r-experiment"

@@ -120,11 +120,11 @@ def test_what_stands_behind_a_service_is_lost(cluster: Cluster, spaces: list[str
         services.create({"metadata": {"name": "door"}, "spec": {"ports": [{"port": 80}], "selector": selector}}, space)
         for space, selector in zip(spaces, selectors, strict=True)
     ]
-    judge, demand = Judge(), replace(QUICK, felt=traffic_thresholds.REPLACED)
+    judge, threshold = Judge(), replace(QUICK, objective_text=traffic_thresholds.REPLACED)
     with served(ThreadingTCPServer(("127.0.0.1", 0), BaseRequestHandler)) as server:
         target = Target(f"tcp://127.0.0.1:{server.server_address[1]}")
         asked = [replica_loss.ServiceProbe(one["metadata"]["namespace"], one, target, 10.0, 2.0) for one in made]
-        replica_loss.lose_replicas(cluster, judge, asked, demand, replica_loss.ReplicaFault("door", "kill"))
+        replica_loss.lose_replicas(cluster, judge, asked, threshold, replica_loss.ReplicaFault("door", "kill"))
     found = [{f.verdict for f in judge.findings if f.subject.startswith(space)} for space in spaces]
     assert found == [{Verdict.PASSED}, {Verdict.INCONCLUSIVE}], judge.findings
     now = uids(cluster, spaces)
@@ -186,8 +186,8 @@ def test_an_update_that_hangs_is_in_no_release_s_way(cluster: Cluster, initial: 
         return [one["name"] for one in there.pod.get("initContainers") or []]
 
     web = release("3.8")
-    with StateRecorder(cluster) as film, rolling_update.RolloutManager(cluster, [web], seconds=60) as updates:
-        assert updates.roll_out_unpullable_image(film)
+    with StateRecorder(cluster) as recorder, rolling_update.RolloutManager(cluster, [web], seconds=60) as updates:
+        assert updates.roll_out_unpullable_image(recorder)
         assert initials() == [rolling_update.INIT_CONTAINER, *initial]
         release("3.9")
         assert initials() == [rolling_update.INIT_CONTAINER, *initial]

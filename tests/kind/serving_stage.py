@@ -58,7 +58,7 @@ PATIENT = (
 )
 """Trials of which no mutant fails by its slowness: a busy machine is given time."""
 
-DEMANDS = traffic_thresholds.read(
+THRESHOLDS = traffic_thresholds.read(
     [
         *(f"{name} within 180s" for name in PATIENT),
         "calm within 40s",  # a Service with errors is probed for all of it; the slowest good one needs 22 s
@@ -149,14 +149,14 @@ class Stage:
 
 def _pods(check: str, trial: Callable[..., None], name: str, base: str = "serving", **more: str) -> Trial:
     def run(stage: Stage) -> None:
-        trial(stage.cluster, stage.fresh(check), stage.inventory(base, checks=[check]), DEMANDS[name], **more)
+        trial(stage.cluster, stage.fresh(check), stage.inventory(base, checks=[check]), THRESHOLDS[name], **more)
 
     return run
 
 
 def _drain(stage: Stage) -> None:
     drained = draining.drain(
-        stage.cluster, stage.inventory("serving", checks=["AVL-NOD-003", "AVL-SRV-002"]), DEMANDS["drain"]
+        stage.cluster, stage.inventory("serving", checks=["AVL-NOD-003", "AVL-SRV-002"]), THRESHOLDS["drain"]
     )
     draining.judge_drain(stage.fresh("AVL-NOD-003"), drained)
     drained.traffic.judge(stage.fresh("AVL-SRV-002"))
@@ -174,7 +174,7 @@ def _kubelet(stage: Stage) -> None:
         for mutant in MUTANTS.values():
             if mutant.cluster.get("operator") == "force":
                 stack.enter_context(serving_rig.forcing(stage.cluster, mutant.name))
-        seen = node_loss.kubelet(stage.cluster, inventory, DEMANDS["kubelet"], node=stage.nodes[LOST])
+        seen = node_loss.kubelet(stage.cluster, inventory, THRESHOLDS["kubelet"], node=stage.nodes[LOST])
     node_loss.judge_names(stage.fresh("AVL-STS-002"), seen)
     seen.traffic.judge(stage.fresh("AVL-SRV-004"))
 
@@ -187,14 +187,14 @@ def _zone(stage: Stage) -> None:
         stage.cluster,
         stage.fresh("AVL-NOD-004"),
         stage.inventory("serving", checks=["AVL-NOD-004"]),
-        DEMANDS["zone"],
+        THRESHOLDS["zone"],
     )
 
 
 def _webhooks(stage: Stage) -> None:
     check = "AVL-WBH-002"
     spaces = sorted({w.namespace for w in stage.inventory("admission", checks=[check]).workloads})
-    admission.lose_replica(stage.cluster, stage.fresh(check), DEMANDS["webhook"], spaces)
+    admission.lose_replica(stage.cluster, stage.fresh(check), THRESHOLDS["webhook"], spaces)
 
 
 def _name_server(stage: Stage) -> None:
@@ -203,7 +203,7 @@ def _name_server(stage: Stage) -> None:
     changes = {m.name: change.patch or {} for m in _of(check) for change in m.patch} | {f"{SHOP}-name-server": {}}
     for name, change in changes.items():
         name_servers.set_up(stage.cluster, manifests.fill(change, {"node": stage.nodes[LOST]}))
-        cluster_dns.lose_node(stage.cluster, stage.fresh(f"{check} {name}"), DEMANDS["names-node"])
+        cluster_dns.lose_node(stage.cluster, stage.fresh(f"{check} {name}"), THRESHOLDS["names-node"])
 
 
 def _claims(stage: Stage) -> None:
@@ -220,7 +220,7 @@ def _claims(stage: Stage) -> None:
     overlays = [o for mutant in _of("AVL-VOL-001") for o in mutant.overlay]
     try:
         stage.cluster.apply(overlays)
-        volume_provisioning.judge_classes(stage.cluster, stage.fresh("AVL-VOL-001"), space, DEMANDS["storage"])
+        volume_provisioning.judge_classes(stage.cluster, stage.fresh("AVL-VOL-001"), space, THRESHOLDS["storage"])
     finally:
         for one in overlays:
             stage.cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"])
@@ -229,10 +229,10 @@ def _claims(stage: Stage) -> None:
 
 def _agents(stage: Stage) -> None:
     """Once as they are, once with each mutant of their DaemonSet, where this cluster has that one."""
-    check, demand = "AVL-NET-001", DEMANDS["agents"]
+    check, threshold = "AVL-NET-001", THRESHOLDS["agents"]
     space = stage.cluster.create_namespace("agents")
     good = stage.fresh(f"{check} {SHOP}-agents")
-    node_network_agents.check_agent_replacement(stage.cluster, good, space, demand)
+    node_network_agents.check_agent_replacement(stage.cluster, good, space, threshold)
     assert [row["were"] for row in good.tables["agents that were taken away"]] == ["killed", "replaced"]
     for mutant in _of(check):
         (change,) = mutant.patch
@@ -241,7 +241,7 @@ def _agents(stage: Stage) -> None:
             continue
         with _changed(stage.cluster, mutant):
             node_network_agents.check_agent_replacement(
-                stage.cluster, stage.fresh(f"{check} {mutant.name}"), space, demand
+                stage.cluster, stage.fresh(f"{check} {mutant.name}"), space, threshold
             )
     stage.cluster.delete_namespace(space, wait=False)
 
@@ -271,15 +271,15 @@ def _changed(cluster: Cluster, mutant: Mutant) -> Iterator[None]:
 def _scaling(stage: Stage) -> None:
     """Each by itself: the good one need not wait until a broken one is too old to be called young. At last without a
     metrics server."""
-    check, demand, cluster = "AVL-HPA-002", DEMANDS["scale"], stage.cluster
+    check, threshold, cluster = "AVL-HPA-002", THRESHOLDS["scale"], stage.cluster
     down = next(m.name for m in _of(check) if m.cluster)
     _awake(cluster, f"{SHOP}-scaling", active=True)
     for space in (f"{SHOP}-scaling", *(m.name for m in _of(check) if m.name != down)):
-        scaling.scale(cluster, stage.fresh(f"{check} {space}"), serving_rig.whole(cluster, [space]), demand)
+        scaling.scale(cluster, stage.fresh(f"{check} {space}"), serving_rig.whole(cluster, [space]), threshold)
     cluster.resource("apps/v1", "Deployment").patch("metrics-server", {"spec": {"replicas": 0}}, "kube-system")
     try:
         _awake(cluster, down, active=False)
-        scaling.scale(cluster, stage.fresh(f"{check} {down}"), serving_rig.whole(cluster, [down]), demand)
+        scaling.scale(cluster, stage.fresh(f"{check} {down}"), serving_rig.whole(cluster, [down]), threshold)
     finally:  # namespaces stay for as long as there is an API that nobody answers for
         cluster.resource("apiregistration.k8s.io/v1", "APIService").delete("v1beta1.metrics.k8s.io")
 

@@ -40,18 +40,18 @@ cluster = Cluster(ClusterState.load(settings.fleets / "east"), Registry().get("k
 
 WEBHOOK = f"""{HEAD}
 from pytest_k8sha.suites.availability import admission
-from tests.kind.serving_stage import DEMANDS
+from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
-admission.lose_replica(cluster, judge, DEMANDS["webhook"], [space])
+admission.lose_replica(cluster, judge, THRESHOLDS["webhook"], [space])
 print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 
 IMAGE = f"""{HEAD}
 from pytest_k8sha.suites.availability import rolling_update
 from pytest_k8sha.rules.workloads.inventory import read
-from tests.kind.serving_stage import DEMANDS
+from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
-rolling_update.strand(cluster, judge, read(cluster, [space]), DEMANDS["image"])
+rolling_update.roll_out_unpullable_image(cluster, judge, read(cluster, [space]), THRESHOLDS["image"])
 print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 

@@ -17,7 +17,7 @@ from tests import detection
 from tests.kind import serving_rig, serving_stage
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import MUTANTS, SHOP, format_findings, verdict
-from tests.kind.serving_stage import DEMANDS, SETUPS, TRIALS, Stage
+from tests.kind.serving_stage import SETUPS, THRESHOLDS, TRIALS, Stage
 from tests.matrix import Matrix
 
 PLACED = sorted((m.name, check) for m in MUTANTS.values() for check in m.checks if check in TRIALS)
@@ -66,7 +66,7 @@ def test_a_front_that_was_never_up_is_inconclusive(stage: Stage) -> None:
     service = stage.cluster.resource("v1", "Service").create({"metadata": {"name": "dead"}, "spec": spec}, space)
     front = ServiceFrontend(Workload({}), service, "", 80, "http", "/", entry=service["spec"]["ports"][0])
     judge = Judge()
-    with Traffic(stage.cluster, [front], DEMANDS["delete"]) as traffic:
+    with Traffic(stage.cluster, [front], THRESHOLDS["delete"]) as traffic:
         pass
     traffic.judge(judge)
     stage.cluster.delete_namespace(space, wait=False)

@@ -36,7 +36,9 @@ class LedgerReader(Poller):
             attempt = secrets.choice(acknowledged)
             try:
                 hashes = [sha256(record.payload).hexdigest() for record in self._read(attempt.seq)]
-                outcome = Outcome.OK if hashes == [attempt.payload_hash] else Outcome.WRONG if hashes else Outcome.ERROR
+                outcome = Outcome.WRONG if hashes else Outcome.ERROR
+                if hashes == [attempt.payload_hash]:
+                    outcome = Outcome.OK
             except K8shaError:
                 outcome = Outcome.MISSED
             self.samples.append(Sample(len(self.samples), sent, sent, clock.now(), outcome))

@@ -90,7 +90,3 @@ def writer_terms(writes: Iterable[AcknowledgedWrite]) -> list[Turn]:
         explained = set(map(id, own_writes))
         left = [write for write in left if id(write) not in explained]
     return terms
-
-
-# Names of earlier releases.
-Taken = AcknowledgedWrite

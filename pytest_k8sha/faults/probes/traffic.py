@@ -45,9 +45,14 @@ class Traffic:
     """Probes Services from `__enter__` to `__exit__`. ``avoid`` lists the nodes that the trial affects."""
 
     def __init__(
-        self, cluster: Cluster, fronts: Sequence[ServiceFrontend], demand: TrialThreshold, *, avoid: Sequence[str] = ()
+        self,
+        cluster: Cluster,
+        fronts: Sequence[ServiceFrontend],
+        threshold: TrialThreshold,
+        *,
+        avoid: Sequence[str] = (),
     ) -> None:
-        self._cluster, self._frontends, self._threshold = cluster, fronts, demand
+        self._cluster, self._frontends, self._threshold = cluster, fronts, threshold
         self._avoid = frozenset(avoid)
         self._stack = ExitStack()
         self.probes: list[tuple[ServiceFrontend, Probe]] = []
@@ -120,7 +125,7 @@ class Traffic:
             if not self._is_affected(frontend):
                 judge.skip(frontend, f"no pod of {frontend.workload} was lost, so the fault could not affect its users")
                 continue
-            for reason in fitting(self._threshold.felt, frontend.rate, frontend.timeout)[1]:
+            for reason in fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[1]:
                 judge.unsure(frontend, f"{reason} (annotations {RATE} and {TIMEOUT})")
         for frontend, probe in self.probes:
             if self._is_affected(frontend) and probe.objective is not None:
@@ -131,7 +136,7 @@ class Traffic:
 
     def judge_unasked(self, judge: Judge, workloads: Iterable[Workload]) -> None:
         """Reports the affected ``workloads`` that got no requests. If none got any, the result is inconclusive."""
-        if not self._threshold.felt:
+        if not self._threshold.objective_text:
             return
         served = {str(frontend.workload) for frontend in self._frontends}
         affected = list(workloads)
@@ -166,7 +171,7 @@ class Traffic:
                     target(frontend.at(*address)),
                     rate=frontend.rate,
                     timeout=frontend.timeout,
-                    objective=fitting(self._threshold.felt, frontend.rate, frontend.timeout)[0],
+                    objective=fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[0],
                     journal=cluster.guard.journal,
                 )
             )
@@ -190,11 +195,11 @@ def target(front: ServiceFrontend) -> Target:
     )
 
 
-def fitting(felt: str, rate: float, timeout: float) -> tuple[str | None, list[str]]:
+def fitting(objective_text: str, rate: float, timeout: float) -> tuple[str | None, list[str]]:
     """Returns the clauses of an objective that a probe with this rate and timeout can evaluate (or None), and for each
     other clause a message with the rate or timeout that it needs."""
     kept, unmeasurable = [], []
-    for clause in Objective.parse(felt).clauses if felt else ():
+    for clause in Objective.parse(objective_text).clauses if objective_text else ():
         try:
             Objective((clause,)).fit(rate, timeout)
         except UsageError as error:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 class TrialThreshold:
     """The objective for requests during a trial, and its time limit. ``source`` gives the origin of the values."""
 
-    felt: str
+    objective_text: str
     """The objective for client requests (`pytest_k8sha.faults.probes.objective`); empty if the trial has none."""
     within: float
     """The time limit in seconds for the cluster to roll out, drain, replace a pod or remove an endpoint."""
@@ -25,7 +25,7 @@ class TrialThreshold:
 
     @property
     def objective(self) -> Objective:
-        return Objective.parse(self.felt)
+        return Objective.parse(self.objective_text)
 
 
 NO_ERRORS = "error_rate <= 0%"
@@ -118,7 +118,9 @@ def read(overrides: Iterable[str]) -> dict[str, TrialThreshold]:
                 value=text,
                 remedy='such as "update: error_rate <= 0.1%" or "drain within 300s"',
             )
-        thresholds[name.strip()] = TrialThreshold(previous.felt, _seconds(limit.strip(), text), "given by the user")
+        thresholds[name.strip()] = TrialThreshold(
+            previous.objective_text, _seconds(limit.strip(), text), "given by the user"
+        )
     return thresholds
 
 
@@ -133,7 +135,3 @@ def _seconds(limit: str, text: str) -> float:
     if not seconds:
         raise UsageError(f"expected a positive duration with a unit in {text!r}", value=limit, allowed=["90s", "2m"])
     return seconds
-
-
-# Names of earlier releases.
-Demand = TrialThreshold

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from pytest_k8sha.rules.workloads.taints import tolerates
+
 UNREACHABLE = "node.kubernetes.io/unreachable"
 
 
@@ -34,14 +36,9 @@ class ObservedTransition:
 def toleration(pod: dict[str, Any]) -> float | None:
     """Returns the seconds that a pod stays on an unreachable node: None if forever, 0 without a toleration
     (``tolerations.GetMinTolerationTime`` of the taint eviction controller)."""
-    seconds = []
-    for entry in (pod.get("spec") or {}).get("tolerations") or []:
-        key, effect = entry.get("key", ""), entry.get("effect", "")
-        if key not in {"", UNREACHABLE} or effect not in {"", "NoExecute"}:
-            continue
-        if not key and entry.get("operator") != "Exists":
-            continue
-        seconds.append(entry.get("tolerationSeconds"))
+    taint, entries = {"key": UNREACHABLE, "effect": "NoExecute"}, (pod.get("spec") or {}).get("tolerations") or []
+    valid = [entry for entry in entries if entry.get("key") or entry.get("operator") == "Exists"]
+    seconds = [entry.get("tolerationSeconds") for entry in valid if tolerates(entry, taint)]
     if not seconds:
         return 0.0
     finite = [float(s) for s in seconds if s is not None]

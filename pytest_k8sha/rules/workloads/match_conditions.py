@@ -60,13 +60,17 @@ def bind(definitions: Iterable[Mapping[str, str]], variables: Mapping[str, Any])
 def all_of(results: Iterable[bool | None]) -> bool | None:
     """False if one result is False, even if others are unknown."""
     values = set(results)
-    return False if False in values else None if None in values else True
+    if False in values:
+        return False
+    return None if None in values else True
 
 
 def any_of(results: Iterable[bool | None]) -> bool | None:
     """True if one result is True, even if others are unknown."""
     values = set(results)
-    return True if True in values else None if None in values else False
+    if True in values:
+        return True
+    return None if None in values else False
 
 
 @lru_cache(maxsize=1024)

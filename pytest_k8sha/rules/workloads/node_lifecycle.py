@@ -42,7 +42,8 @@ def transition(node: Mapping[str, Any]) -> str:
     taints = {taint["key"] for taint in (node.get("spec") or {}).get("taints") or []}
     removers = [name for taint, name in removal_taints().items() if taint in taints]
     if removers or meta.get("deletionTimestamp"):
-        return f"being removed{f' by {removers[0]}' if removers else ''}" if changed < GRACE else ""
+        state = f"being removed by {removers[0]}" if removers else "being removed"
+        return state if changed < GRACE else ""
     never_ready = ready.get("status") == "False" and created - changed < REGISTRATION
     initializing = any(autoscaler.is_initializing(node) for autoscaler in by_priority())
     joining = never_ready or initializing or taints & joining_taints()

@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
+from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import clock
 
@@ -26,8 +27,6 @@ __all__ = [
     "Object", "age", "annotations_of", "budget_selects", "controller", "display_name", "group_of", "is_ready",
     "is_serving", "is_terminated", "labels_of", "newest", "owner_of", "subject", "value_at",
 ]  # fmt: skip
-
-Object = dict[str, Any]
 
 
 def newest(objects: list[Object]) -> Object:

@@ -18,6 +18,7 @@ from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
+from pytest_k8sha.rules.workloads.results import listed
 from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
@@ -222,14 +223,13 @@ class _Replacement:
                 return
         for key, domain in PLACES.items():
             ties = list(self._ties(key).values())
+            names = listed(ties, LISTED)
             cause = confinement(topology, workload, key) if ties and (key == HOST or topology.zoned) else None
             if cause and len({tie.domain for tie in ties}) == 1 and len(ties) >= len(self._inventory.pods_of(workload)):
-                observation = (
-                    f"the loss of {domain} {ties[0].domain} stops all replicas, and none can move: {_listed(ties)}"
-                )
+                observation = f"the loss of {domain} {ties[0].domain} stops all replicas, and none can move: {names}"
                 yield self._failure(key, "volumes-in-one-domain", observation, cause.remedy, cause.field)
             elif ties:
-                reason = f"{_listed(ties)}; such a replica is not replaced while its {domain} is down"
+                reason = f"{names}; such a replica is not replaced while its {domain} is down"
                 self._is_node_bound |= key == HOST
                 yield Finding.skipped(f"{workload} over {domain}s", reason, about=workload)
             elif key == HOST and (alone := [volume for volume in volumes if not self._has_spare_node(volume)]):
@@ -285,7 +285,3 @@ class _Replacement:
             name=str(self._workload),
             code=f"{code}:{domain}",
         )
-
-
-def _listed(ties: list[Tie]) -> str:
-    return ", ".join(map(str, ties[:LISTED])) + (f" and {len(ties) - LISTED} more" if len(ties) > LISTED else "")

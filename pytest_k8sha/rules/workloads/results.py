@@ -8,7 +8,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import ref_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Collection, Iterable, Sequence
 
     from pytest_k8sha.core.model import ObjectRef
 
@@ -33,6 +33,11 @@ def code_of(kind: str, values: Iterable[str]) -> str:
     """A cause code with its values, such as ``missing-probe:livenessProbe,readinessProbe``; empty without values."""
     listed = ",".join(sorted(set(values)))
     return f"{kind}:{listed}" if listed else ""
+
+
+def listed(items: Sequence[object], limit: int) -> str:
+    """Returns a text such as ``a, b and 3 more``, with at most ``limit`` items."""
+    return ", ".join(map(str, items[:limit])) + (f" and {len(items) - limit} more" if items[limit:] else "")
 
 
 def require(objects: Collection[object], kind: str) -> None:

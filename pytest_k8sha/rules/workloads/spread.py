@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.rules.workloads.spread_terms import Term
 
-__all__ = ["PLACES", "UNKNOWN", "losses", "placed", "placement", "replaceable", "spread_constraints", "wishes"]
+__all__ = ["PLACES", "UNKNOWN", "losses", "placed", "placement", "replaceable", "spread_constraints"]
 
 UNKNOWN = "?"
 """The domain of pods whose node is unknown or lacks the topology label."""
@@ -390,7 +390,3 @@ class _Needs:
 
 def _listed(counts: Counter[str]) -> str:
     return ", ".join(f"{count} on {domain}" for domain, count in sorted(counts.items())) or "none"
-
-
-# Names of earlier releases.
-wishes = spread_constraints

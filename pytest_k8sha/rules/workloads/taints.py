@@ -12,10 +12,10 @@ def admits(node: Mapping[str, Any], tolerations: Iterable[Mapping[str, Any]]) ->
     """Whether a node accepts pods with these tolerations. ``PreferNoSchedule`` taints are ignored."""
     binding = [t for t in (node.get("spec") or {}).get("taints") or [] if t.get("effect") != "PreferNoSchedule"]
     pod_tolerations = list(tolerations)
-    return all(any(_tolerates(toleration, taint) for toleration in pod_tolerations) for taint in binding)
+    return all(any(tolerates(toleration, taint) for toleration in pod_tolerations) for taint in binding)
 
 
-def _tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
+def tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
     """As ``Toleration.ToleratesTaint``: an empty effect or key matches any."""
     if any(toleration.get(name) and toleration[name] != taint.get(name) for name in ("effect", "key")):
         return False

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
 
-Object = dict[str, Any]
 
 KINDS = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
 NAME_LABEL = admission_requests.NAME_LABEL

@@ -26,9 +26,10 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.webhooks import Hook, Object
+    from pytest_k8sha.rules.workloads.webhooks import Hook
 
 RATE, TIMEOUT = 5.0, 5.0
 
@@ -119,7 +120,7 @@ def check_replica_loss(
     lose_replica(cluster, judge, demands["webhook"], namespaces)
 
 
-def lose_replica(cluster: Cluster, judge: Judge, demand: TrialThreshold, namespaces: Iterable[str] = ()) -> None:
+def lose_replica(cluster: Cluster, judge: Judge, threshold: TrialThreshold, namespaces: Iterable[str] = ()) -> None:
     """Gracefully deletes the pods behind each webhook's Service in turn, while writes call the webhook.
 
     All webhooks of a Service share its pods, so one webhook per Service is tested. Raises `NotEvaluated` if no webhook
@@ -142,7 +143,7 @@ def lose_replica(cluster: Cluster, judge: Judge, demand: TrialThreshold, namespa
                 probes.append(ServiceProbe(Subject(hook), hook.service, target, RATE, TIMEOUT))
         if reason:
             judge.unsure(service_hooks[0], reason)
-    lose_replicas(cluster, judge, probes, demand, ReplicaFault("webhook", "delete", OBSERVE_SECONDS))
+    lose_replicas(cluster, judge, probes, threshold, ReplicaFault("webhook", "delete", OBSERVE_SECONDS))
 
 
 def _skip_reason(hook: Hook, single_replica: Sequence[Hook]) -> str:

@@ -59,9 +59,9 @@ def check_services(cluster: Cluster, present: Inventory, demands: Mapping[str, T
     probe_services(cluster, judge, present, demands["calm"])
 
 
-def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Sends requests to all Services concurrently until there are enough samples for a verdict, for at most
-    ``demand.within`` seconds.
+    ``threshold.within`` seconds.
 
     Raises `NotEvaluated` if there is no Service.
     """
@@ -79,11 +79,14 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, demand:
     for service in inventory.services:
         if subject(service) not in frontends:
             judge.skip(service, NOT_PROBED)
-    with Traffic(cluster, [*frontends.values()], demand) as traffic, suppress(WaitTimeout):  # the samples then show why
+    with (
+        Traffic(cluster, [*frontends.values()], threshold) as traffic,
+        suppress(WaitTimeout),
+    ):  # the samples then show why
         eventually(
             lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),
             what="every Service has had enough requests for a verdict",
-            timeout=demand.within,
+            timeout=threshold.within,
             interval=0.5,
             growth=1.0,
         )

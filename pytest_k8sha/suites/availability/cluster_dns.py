@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
@@ -32,12 +32,12 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
-Object = dict[str, Any]
 
 NAMESPACE = "kube-system"
 LABEL = "k8s-app=kube-dns"
@@ -160,7 +160,7 @@ def _fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None:
 
 @contextmanager
 def dns_probe(
-    cluster: Cluster, server: NameServer, demand: TrialThreshold, avoid: Collection[str] = ()
+    cluster: Cluster, server: NameServer, threshold: TrialThreshold, avoid: Collection[str] = ()
 ) -> Iterator[Probe]:
     """Probes the cluster DNS through a node port on a node that is not in ``avoid``.
 
@@ -175,7 +175,7 @@ def dns_probe(
             raise Inconclusive(f"{server.subject} cannot be reached from this machine")
         target = Target(f"dns://{address[0]}:{address[1]}/{NAME}")
         with availability(
-            target, rate=RATE, timeout=TIMEOUT, objective=demand.felt, journal=cluster.guard.journal
+            target, rate=RATE, timeout=TIMEOUT, objective=threshold.objective_text, journal=cluster.guard.journal
         ) as probe:
             probe.await_baseline()
             yield probe
@@ -195,7 +195,7 @@ def check_pod_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judg
     lose_pod(cluster, judge, demands["names"])
 
 
-def lose_pod(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
+def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     """Kills one pod of the cluster DNS without a grace period while queries are being sent."""
     server = find(cluster)
     if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
@@ -208,11 +208,11 @@ def lose_pod(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
         [NAMESPACE],
         [name],
         accept=["system", *CHECK_RISKS],
-        recover_within=demand.within,
+        recover_within=threshold.within,
         hold=durations.seconds(OBSERVE_FOR),
     )
     with (
-        dns_probe(cluster, server, demand) as probe,
+        dns_probe(cluster, server, threshold) as probe,
         Measurement([probe]).during("a pod of the name server", experiment.judged(judge)) as live,
     ):
         live.hold(experiment.order.spec.hold)
@@ -237,7 +237,7 @@ def check_node_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], jud
     lose_node(cluster, judge, demands["names-node"])
 
 
-def lose_node(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
+def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     """Stops the node with the most DNS pods while queries are being sent, and waits for the cluster to recover.
 
     Raises `Inconclusive` if all pods are on control-plane nodes, which the check never stops.
@@ -254,9 +254,9 @@ def lose_node(cluster: Cluster, judge: Judge, demand: TrialThreshold) -> None:
             remedy="spread its pods over all nodes",
         )
     node = max(sorted(pod_nodes.keys() - control_planes), key=lambda name: pod_nodes[name])
-    experiment = node_fault(cluster, "name-server-node", "stop", [node], prove_within=demand.within)
+    experiment = node_fault(cluster, "name-server-node", "stop", [node], prove_within=threshold.within)
     lost = f"{node} with {pod_nodes[node]} of {pod_nodes.total()} pods"
-    with dns_probe(cluster, server, demand, avoid=[node]) as probe, experiment.judged(judge):
+    with dns_probe(cluster, server, threshold, avoid=[node]) as probe, experiment.judged(judge):
         measurement = Measurement([probe])
         measurement.mark(Fault(f"{lost} is lost", *experiment.report.injected))
         measurement.await_recovery(RECOVERY_TIMEOUT)

@@ -329,7 +329,3 @@ def _acknowledged(ledger: Ledger, since: float) -> list[Any]:
 
 def _ok_before(attempt: Any, moment: float) -> bool:
     return attempt.outcome is Outcome.OK and attempt.settled is not None and attempt.settled < moment
-
-
-# Names of earlier releases.
-Bench = LossMeasurement

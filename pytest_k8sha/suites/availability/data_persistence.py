@@ -121,7 +121,7 @@ def check_data_persistence(
     check_data_after_restart(cluster, judge, present, demands["storage"])
 
 
-def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Deletes one pod of each workload that has data, and checks that the replacement can read what the pod wrote.
 
     Raises `NotEvaluated` if no workload has data.
@@ -146,12 +146,12 @@ def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventor
         before = recorder.last
         for target in deleted:
             target.record_pod(before)
-        removal = experiment(cluster, "data", "delete", deleted, demand)
+        removal = experiment(cluster, "data", "delete", deleted, threshold)
         with removal.judged(judge):
             deleted = confirmed_targets(judge, deleted, removal.report.targets)
             recorder.until(
                 lambda state: all(target.whole(state, "delete") for target in deleted),
-                timeout=demand.within,
+                timeout=threshold.within,
                 what="all replicas of every workload are ready again",
             )
         for target, location in marked:
@@ -165,7 +165,8 @@ def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventor
             judge.bad(
                 target.workload,
                 seen=f"{target.name} was deleted, and no replacement became ready{': ' if reasons else ''}{reasons}",
-                rule=f"a replacement pod is ready and reads the data within {demand.within:g} s ({demand.source})",
+                rule=f"a replacement pod is ready and reads the data within {threshold.within:g} s "
+                f"({threshold.source})",
                 remedy="see the events of the new pod: its volume may be attached elsewhere, or be local to one node",
                 code="pod-not-replaced",
             )
@@ -224,7 +225,3 @@ def _judge(cluster: Cluster, judge: Judge, target: PodTarget, location: DataFold
         ),
         code="data-not-persisted",
     )
-
-
-# Names of earlier releases.
-outlive = check_data_after_restart

@@ -173,7 +173,7 @@ def check_isolated_primary(
 
 
 def lose(
-    cluster: Cluster, judge: Judge, systems: Sequence[Database], demand: TrialThreshold, folder: Path, *, action: str
+    cluster: Cluster, judge: Judge, systems: Sequence[Database], threshold: TrialThreshold, folder: Path, *, action: str
 ) -> None:
     """Injects a fault of `pytest_k8sha.disaster_recovery.databases.faults` into the primary of each database, and
     evaluates each database separately. ``folder`` must be private.
@@ -193,7 +193,7 @@ def lose(
         turn = shards[database.namespace] - 1 if is_shard else 0
         batches.setdefault(number if action in {faults.DRAIN, faults.WITH_NODE} else turn, []).append(database)
     for batch in batches.values():
-        _run_batch(cluster, judge, batch, demand, folder, action)
+        _run_batch(cluster, judge, batch, threshold, folder, action)
 
 
 def _run_batch(

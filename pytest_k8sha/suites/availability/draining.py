@@ -53,7 +53,7 @@ class DrainResult:
     """
 
     node: str
-    demand: TrialThreshold
+    threshold: TrialThreshold
     traffic: Traffic
     blocked: dict[Target, str] = field(default_factory=dict)
     evicted: dict[Target, float] = field(default_factory=dict)
@@ -124,12 +124,14 @@ def check_evictions(drained: DrainResult, judge: Judge) -> None:
     drained.traffic.judge(judge)
 
 
-def drain(cluster: Cluster, inventory: Inventory, demand: TrialThreshold) -> DrainResult:
+def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> DrainResult:
     """Drains one node under traffic, and uncordons it. Raises `NotEvaluated` without a workload."""
     require_workloads(inventory)
     node = choose_worker(inventory)
     engine = NodesEngine(cluster, partly=True)
-    result = DrainResult(node, demand, Traffic(cluster, service_frontends.fronts(inventory), demand, avoid=[node]))
+    result = DrainResult(
+        node, threshold, Traffic(cluster, service_frontends.fronts(inventory), threshold, avoid=[node])
+    )
     affected = [
         (w, names)
         for w in inventory.scalable
@@ -140,7 +142,7 @@ def drain(cluster: Cluster, inventory: Inventory, demand: TrialThreshold) -> Dra
         "drain",
         "drain",
         [node],
-        prove_within=demand.within,
+        prove_within=threshold.within,
         recover_within=60.0,
         accept=["outage", "foreign"],
         engine=engine,
@@ -158,7 +160,7 @@ def drain(cluster: Cluster, inventory: Inventory, demand: TrialThreshold) -> Dra
                     evicted_uids.isdisjoint(state.pods)
                     and all(len(_elsewhere(state.ready(w), node)) >= w.replicas for w, _ in evictable)
                 ),
-                timeout=max(1.0, demand.within - (clock.now() - began)),
+                timeout=max(1.0, threshold.within - (clock.now() - began)),
                 what="the evicted pods have terminated and are replaced on other nodes",
             )
             for workload, _ in affected:
@@ -204,7 +206,7 @@ def check_drain(drained: DrainResult, judge: Judge) -> None:
 
 def judge_drain(judge: Judge, drained: DrainResult) -> None:
     """Checks that every pod was evicted and terminated in time, and that every workload recovered on other nodes."""
-    rule = f"a drain ends within {drained.demand.within:g} s ({drained.demand.source}), respecting budgets"
+    rule = f"a drain ends within {drained.threshold.within:g} s ({drained.threshold.source}), respecting budgets"
     by_pod = {(t.namespace, t.name): t for t in drained.blocked}
     ended = max(drained.evicted.values(), default=drained.began)
     evicted = {(t.namespace, t.name) for t in drained.evicted}
@@ -212,7 +214,7 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
         blocked = [by_pod[workload.namespace, n] for n in names if (workload.namespace, n) in by_pod]
         name = f"{workload} whole elsewhere after"
         duration = MeasuredDuration.until(
-            transition, workload, f"drain of {drained.node}", "replaced", drained.demand.within, name
+            transition, workload, f"drain of {drained.node}", "replaced", drained.threshold.within, name
         )
         if blocked:
             reasons = "; ".join(f"{target.name}: {_refusal(drained, target)}" for target in blocked)
@@ -243,10 +245,10 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
                 code="eviction-blocked",
             )
     for target, transition in drained.ended.items():
-        if transition.hi is None or transition.hi > drained.demand.within:
+        if transition.hi is None or transition.hi > drained.threshold.within:
             observation = f"it was evicted from {drained.node}, and {transition.describe('terminated')}"
             MeasuredDuration.until(
-                transition, target, f"drain of {drained.node}", "ended", drained.demand.within, f"{target} ended"
+                transition, target, f"drain of {drained.node}", "ended", drained.threshold.within, f"{target} ended"
             ).judge(
                 judge,
                 seen=observation,
@@ -267,7 +269,3 @@ def _refusal(result: DrainResult, pod: Target) -> str:
 def _remedy(result: DrainResult, pods: list[Target]) -> str:
     remedies = dict.fromkeys(result.blockages[pod].remedy for pod in pods if pod in result.blockages)
     return "; ".join(remedies) or "find out why its other pods are not ready, or which webhook refuses the eviction"
-
-
-# Names of earlier releases.
-Drained = DrainResult

@@ -32,9 +32,9 @@ COUNTED = 30.0
 _RULE = "any one pod can be evicted, as a drain requires"
 
 
-def evict(cluster: Cluster, pod: Object, patience: clock.Deadline) -> None:
+def evict(cluster: Cluster, pod: Object, deadline: clock.Deadline) -> None:
     """Requests a dry-run eviction. Raises `ApiError`: 429 if the budget allows no disruption, 500 if two budgets match.
-    Waits until the deadline ``patience`` for the controller to process a new budget."""
+    Waits until ``deadline`` for the controller to process a new budget."""
     meta = pod["metadata"]
     body = {
         "apiVersion": "policy/v1",
@@ -47,7 +47,7 @@ def evict(cluster: Cluster, pod: Object, patience: clock.Deadline) -> None:
         try:
             cluster.client.request("POST", path, query={"dryRun": "All"}, body=body)
         except ApiError as error:
-            if patience.passed or error.status != 429 or UNCOUNTED not in error.why:
+            if deadline.passed or error.status != 429 or UNCOUNTED not in error.why:
                 raise
             clock.pause(_RETRY_INTERVAL)
         else:

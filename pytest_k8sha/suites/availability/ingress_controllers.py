@@ -142,7 +142,7 @@ def skip_routes(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> No
 
 
 def lose_replica(
-    cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold, more: Sequence[Finder] = ()
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold, more: Sequence[Finder] = ()
 ) -> None:
     """Kills the pods of each ingress controller in turn, while sending requests to every Ingress that it serves.
 
@@ -156,12 +156,4 @@ def lose_replica(
         ServiceProbe(Subject(served.ingress), served.service, served.target, RATE, TIMEOUT)
         for served in served_ingresses(cluster, judge, inventory, more)
     ]
-    lose_replicas(cluster, judge, observed, demand, ReplicaFault("ingress", "kill"))
-
-
-# Names of earlier releases.
-told = find_by_annotation
-published = find_by_address
-labelled = find_by_labels
-Gate = ServedIngress
-gates = served_ingresses
+    lose_replicas(cluster, judge, observed, threshold, ReplicaFault("ingress", "kill"))

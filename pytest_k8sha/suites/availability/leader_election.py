@@ -384,8 +384,3 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
         return
     judge.measure(measure, round(clock.now() - started_at, 2), "s")
     judge.ok("a new Deployment", f"its pod is ready on {node}")
-
-
-# Names of earlier releases.
-silence = freeze_leaders
-replace = kill_leaders

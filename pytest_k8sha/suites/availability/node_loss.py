@@ -83,9 +83,9 @@ class NodeLossResult:
     out-of-service taint."""
 
     node: str
-    demand: TrialThreshold
+    threshold: TrialThreshold
     traffic: Traffic
-    film: StateRecorder
+    recorder: StateRecorder
     shares: list[AffectedWorkload] = field(default_factory=list)
     began: float = 0.0
     declared: float | None = None
@@ -93,7 +93,7 @@ class NodeLossResult:
     claims_after: dict[str, str] = field(default_factory=dict)
 
     def moment(self, so: Callable[[ClusterState], bool], since: float | None = None) -> ObservedTransition:
-        return self.film.moment(so, since=self.began if since is None else since)
+        return self.recorder.moment(so, since=self.began if since is None else since)
 
 
 def node_with_stateful_pods(inventory: Inventory) -> str:
@@ -131,17 +131,19 @@ def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     without_kubelet.traffic.judge(judge)
 
 
-def kubelet(cluster: Cluster, inventory: Inventory, demand: TrialThreshold, *, node: str = "") -> NodeLossResult:
+def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *, node: str = "") -> NodeLossResult:
     """Stops the kubelet of a node while its containers keep running; then stops the node, adds the out-of-service
     taint, and restores both. Prefers a node with a StatefulSet. Raises `NotEvaluated` without a workload."""
     require_workloads(inventory)
     with suppress(Inconclusive, NotEvaluated):
         node = node or node_with_stateful_pods(inventory)
-    loss = _prepare(cluster, inventory, demand, node)
-    with loss.traffic as traffic, loss.film, ExitStack() as stack:
+    loss = _prepare(cluster, inventory, threshold, node)
+    with loss.traffic as traffic, loss.recorder, ExitStack() as stack:
         _record_affected(cluster, inventory, loss)
         traffic.touched = {str(affected.workload) for affected in loss.shares}
-        experiment = node_fault(cluster, "node-stop-kubelet", "stop-kubelet", [loss.node], prove_within=demand.within)
+        experiment = node_fault(
+            cluster, "node-stop-kubelet", "stop-kubelet", [loss.node], prove_within=threshold.within
+        )
         with experiment.running() as running:
             # Requests count only while the containers are running, not after the node is powered off.
             loss.began = running.report.injected[0]
@@ -162,7 +164,7 @@ def kubelet(cluster: Cluster, inventory: Inventory, demand: TrialThreshold, *, n
 def _taint_out_of_service(cluster: Cluster, loss: NodeLossResult, stateful: Sequence[AffectedWorkload]) -> None:
     """Adds the out-of-service taint and waits until the node's StatefulSet pods are recreated."""
     with _OutOfServiceTaint(cluster, loss):
-        loss.film.until(
+        loss.recorder.until(
             lambda state: all({p.name for p in s.successors(state)} >= {p.name for p in s.pods} for s in stateful),
             timeout=RECREATE_TIMEOUT,
             what="the StatefulSet pods are recreated",
@@ -178,7 +180,7 @@ def _prepare(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, 
 
 def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResult) -> None:
     for workload in inventory.scalable:
-        pods = [p for p in loss.film.last.of(workload) if p.node == loss.node and p.ready]
+        pods = [p for p in loss.recorder.last.of(workload) if p.node == loss.node and p.ready]
         if not pods:
             continue
         uids = {p.uid for p in pods}
@@ -201,10 +203,10 @@ def _claims(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
 
 def _until_replaced(loss: NodeLossResult) -> None:
     """Waits for the replacement of the pods that the cluster can replace by itself."""
-    awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= loss.demand.within]
-    loss.film.until(
+    awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= loss.threshold.within]
+    loss.recorder.until(
         lambda state: all(s.left(state) and (s.stateful or s.whole(state, loss.node)) for s in awaited),
-        timeout=max(1.0, loss.demand.within - (clock.now() - loss.began)),
+        timeout=max(1.0, loss.threshold.within - (clock.now() - loss.began)),
         what="the pods of the lost node are replaced",
     )
 
@@ -263,7 +265,7 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
             duplicate_nodes = {
-                p.name: p.node for f in loss.film.within(loss.began, loss.declared) for p in affected.successors(f)
+                p.name: p.node for f in loss.recorder.within(loss.began, loss.declared) for p in affected.successors(f)
             }
             duplicates = ", ".join(
                 f"{name} on {node or 'no node yet'}" for name, node in sorted(duplicate_nodes.items())
@@ -285,7 +287,7 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
         if evicted.hi is None or evicted.hi + HOLD_BEFORE_TAINT > declared:
             judge.unsure(affected.workload, _inconclusive_reason(loss, affected))
             continue
-        last = max(state.asked for state in loss.film.within(loss.began, loss.declared))
+        last = max(state.asked for state in loss.recorder.within(loss.began, loss.declared))
         if last < loss.declared - HOLD_BEFORE_TAINT / 2:
             observation = f"no state was recorded in the {loss.declared - last:.0f} s before the node was declared lost"
             judge.unsure(affected.workload, observation)
@@ -321,14 +323,9 @@ def _inconclusive_reason(loss: NodeLossResult, affected: AffectedWorkload) -> st
     )
     if affected.tolerated is None:
         return f"{reason}: they tolerate a lost node for ever"
-    longer = f"kubelet within {2 * loss.demand.within + affected.tolerated:g}s"
+    longer = f"kubelet within {2 * loss.threshold.within + affected.tolerated:g}s"
     return f"{reason}: they tolerate a lost node for {affected.tolerated:g} s; raise the time limit: {longer!r}"
 
 
 def _stateful(workloads: Sequence[AffectedWorkload]) -> Iterator[AffectedWorkload]:
     return (affected for affected in workloads if affected.stateful)
-
-
-# Names of earlier releases.
-Lost = NodeLossResult
-keeper = node_with_stateful_pods

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
@@ -41,7 +42,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
-Object = dict[str, Any]
 
 AGENT_PREFIXES = (
     "anetd",
@@ -190,7 +190,7 @@ def check_network_agents(cluster: Cluster, namespace: str, demands: Mapping[str,
     check_agent_replacement(cluster, judge, namespace, demands["agents"])
 
 
-def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, demand: TrialThreshold) -> None:
+def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold) -> None:
     """Kills all agents of one node at once (if the cluster can kill containers), then replaces them. The probe pods are
     created in the run's ``namespace``.
 
@@ -200,9 +200,9 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, dema
     name, rows = node["metadata"]["name"], list[dict[str, str]]()
     with Measurement() as measurement:
         allowed, denied = measurement.enter_context(_target_pods(cluster, namespace, node))
-        new = measurement.add_probe(_probe(cluster, Target(allowed.url), demand))
-        keep_alive = measurement.add_probe(_probe(cluster, Target(allowed.url, held=True), demand))
-        cross_node = measurement.enter_context(_cross_node_probes(cluster, judge, namespace, name, allowed, demand))
+        new = measurement.add_probe(_probe(cluster, Target(allowed.url), threshold))
+        keep_alive = measurement.add_probe(_probe(cluster, Target(allowed.url, held=True), threshold))
+        cross_node = measurement.enter_context(_cross_node_probes(cluster, judge, namespace, name, allowed, threshold))
         measurement.probes += cross_node.values()
         # The pod is reachable at first, which is the positive control for the policy. No fault is marked on it.
         denied_probe = measurement.enter_context(
@@ -215,7 +215,7 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, dema
                 continue
             agent_names = ", ".join(sorted(pod["metadata"]["name"] for pod in node_agents))
             rows.append({"node": name, "agents": agent_names, "were": outcome})
-            report = _disrupt_agents(cluster, judge, name, node_agents, demand, action)
+            report = _disrupt_agents(cluster, judge, name, node_agents, threshold, action)
             measurement.mark(Fault(f"agents are {outcome}", *report.injected))
             if not report.phase("steady after").ok:
                 break
@@ -232,7 +232,9 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, dema
 
 
 def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:
-    return availability(target, rate=RATE, timeout=TIMEOUT, objective=threshold.felt, journal=cluster.guard.journal)
+    return availability(
+        target, rate=RATE, timeout=TIMEOUT, objective=threshold.objective_text, journal=cluster.guard.journal
+    )
 
 
 def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe) -> float | None:
@@ -347,7 +349,3 @@ def _judge_policy(
         )
     else:
         judge.ok(subject, f"none of {len(attempted)} requests that it forbids was answered until it was deleted")
-
-
-# Names of earlier releases.
-outlive = check_agent_replacement

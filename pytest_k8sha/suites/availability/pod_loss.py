@@ -79,7 +79,7 @@ def choose_targets(inventory: Inventory) -> list[PodTarget]:
 
 
 def experiment(
-    cluster: Cluster, name: str, action: str, targets: Sequence[PodTarget], demand: TrialThreshold
+    cluster: Cluster, name: str, action: str, targets: Sequence[PodTarget], threshold: TrialThreshold
 ) -> Experiment:
     """Returns an experiment on one pod of each workload. It accepts outages and exhausted budgets, which the check
     reports. `confirmed_targets` reports pods that were already gone."""
@@ -91,8 +91,8 @@ def experiment(
         [target.path for target in targets],
         engine=PodsEngine(cluster, {(t.workload.namespace, t.name): t.container for t in targets}),
         accept=[*CHECK_RISKS, "empty"],
-        prove_within=demand.within,
-        recover_within=demand.within,
+        prove_within=threshold.within,
+        recover_within=threshold.within,
     )
 
 
@@ -142,7 +142,7 @@ def check_container_kill(
 
 
 def remove(
-    cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold, *, action: str = "delete"
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold, *, action: str = "delete"
 ) -> None:
     """Deletes one pod of each workload, or kills its container, and checks replica recovery and client requests.
 
@@ -155,23 +155,23 @@ def remove(
         return
     names = {str(t.workload) for t in targets}
     frontends = [frontend for frontend in service_frontends.fronts(inventory) if str(frontend.workload) in names]
-    with Traffic(cluster, frontends, demand) as traffic, StateRecorder(cluster) as recorder:
+    with Traffic(cluster, frontends, threshold) as traffic, StateRecorder(cluster) as recorder:
         _target_affine_pod(judge, traffic, recorder.last, targets)
         for target in targets:
             target.record_pod(recorder.last)
-        removal = experiment(cluster, action, action, targets, demand)
+        removal = experiment(cluster, action, action, targets, threshold)
         with traffic.during(action, removal.judged(judge)):
             started_at = removal.report.injected[0]
             targets = confirmed_targets(judge, targets, removal.report.targets)
             traffic.touched = {str(target.workload) for target in targets}
             recorder.until(
                 lambda state: all(target.whole(state, action) for target in targets),
-                timeout=demand.within,
+                timeout=threshold.within,
                 what="all replicas of every workload are ready again",
             )
         transitions = [recorder.moment(partial(target.whole, action=action), since=started_at) for target in targets]
     for target, transition in zip(targets, transitions, strict=True):
-        _judge_recovery(judge, target, transition, demand, recorder.last, action)
+        _judge_recovery(judge, target, transition, threshold, recorder.last, action)
     traffic.judge(judge)
     traffic.judge_unasked(judge, [target.workload for target in targets])
 
@@ -252,7 +252,7 @@ def check_unresponsive_pod(
     unready(cluster, judge, present, demands["unready"])
 
 
-def unready(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def unready(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Freezes a container of one pod behind each Service until the Service removes the pod from its endpoints; then
     thaws it, and checks that the pod returns without a restart."""
     require_workloads(inventory)
@@ -265,7 +265,7 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialT
     ]
     if not backends:
         return
-    freeze = experiment(cluster, "unready", "freeze", [*targets.values()], demand)
+    freeze = experiment(cluster, "unready", "freeze", [*targets.values()], threshold)
     with StateRecorder(cluster) as recorder:
         for target in targets.values():
             target.record_pod(recorder.last)
@@ -277,7 +277,7 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialT
             ]
             recorder.until(
                 lambda state: all(pod.uid not in _endpoints(state, frontend) for frontend, pod in frozen_pods),
-                timeout=demand.within,
+                timeout=threshold.within,
                 what="the Services remove the frozen pods from their endpoints",
             )
             thawed = clock.now()
@@ -286,12 +286,12 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialT
                 state.asked > thawed + _LIVENESS_DELAY
                 and all(pod.uid in _endpoints(state, frontend) for frontend, pod in frozen_pods)
             ),
-            timeout=demand.within,
+            timeout=threshold.within,
             what="the Services add the pods to their endpoints again",
         )
     kills = liveness_kills(cluster, {pod.uid for _, pod in frozen_pods})
     for frontend, pod in frozen_pods:
-        _judge_unready(judge, recorder, frontend, pod, (started_at, thawed), demand, kills)
+        _judge_unready(judge, recorder, frontend, pod, (started_at, thawed), threshold, kills)
 
 
 def _endpoints(state: ClusterState, frontend: service_frontends.ServiceFrontend) -> frozenset[str]:

@@ -102,7 +102,7 @@ class PowerLosses:
         self._results: dict[tuple[str, str], Judge] = {}
 
     def judge_requests(
-        self, cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory, demand: TrialThreshold
+        self, cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory, threshold: TrialThreshold
     ) -> None:
         """Runs `zones.lose`, and takes the measurements of the checks that share the loss."""
         require_workloads(inventory)
@@ -112,7 +112,7 @@ class PowerLosses:
                 rescheduling = Rescheduling(
                     cluster, namespace, replace(inventory), dict(sharing.values()), self._allowed
                 )
-        zones.lose(cluster, judge, inventory, demand, rescheduling)
+        zones.lose(cluster, judge, inventory, threshold, rescheduling)
         if rescheduling:
             self._store_results(cluster, sharing)
 

@@ -57,10 +57,10 @@ class ReplicaFault:
     action: str
     watched: float = 0.0
 
-    def order(self, pods: Sequence[Object], demand: TrialThreshold) -> ExperimentSpec:
+    def order(self, pods: Sequence[Object], threshold: TrialThreshold) -> ExperimentSpec:
         namespaces, names = [pod["metadata"]["namespace"] for pod in pods], {name_of(pod) for pod in pods}
         accept = ["system", *CHECK_RISKS, "empty"]
-        return pod_fault_spec(self.name, self.action, namespaces, names, accept=accept, recover_within=demand.within)
+        return pod_fault_spec(self.name, self.action, namespaces, names, accept=accept, recover_within=threshold.within)
 
 
 @dataclass(frozen=True)
@@ -79,7 +79,7 @@ class ReplicaSequence:
 
 
 def lose_replicas(
-    cluster: Cluster, judge: Judge, observed: Sequence[ServiceProbe], demand: TrialThreshold, loss: ReplicaFault
+    cluster: Cluster, judge: Judge, observed: Sequence[ServiceProbe], threshold: TrialThreshold, loss: ReplicaFault
 ) -> None:
     """Stops up to `MAX_PODS` ready pods behind each Service, one at a time; Services are handled in parallel. Continues
     with a Service only if all its replicas are ready again."""
@@ -106,7 +106,7 @@ def lose_replicas(
                     f"{subject(sequence.asked.service)} has not recovered, so no more pods are stopped",
                 )
         if sequences:
-            _lose(cluster, judge, sequences, turn, demand, loss)
+            _lose(cluster, judge, sequences, turn, threshold, loss)
 
 
 def _lose(
@@ -125,7 +125,7 @@ def _lose(
                 sequence.asked.target,
                 rate=sequence.asked.rate,
                 timeout=sequence.asked.timeout,
-                objective=threshold.felt,
+                objective=threshold.objective_text,
                 journal=cluster.guard.journal,
             )
             try:

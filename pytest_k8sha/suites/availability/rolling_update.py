@@ -53,24 +53,24 @@ def check_rollout(cluster: Cluster, present: Inventory, demands: Mapping[str, Tr
     update(cluster, judge, present, demands["update"])
 
 
-def update(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Rolls out and rolls back every workload behind a Service, under traffic."""
     workloads, frontends = _select_workloads(judge, inventory, update_obstacle)
     if not workloads:
         return
     with (
-        Traffic(cluster, frontends, demand) as traffic,
+        Traffic(cluster, frontends, threshold) as traffic,
         StateRecorder(cluster) as recorder,
-        RolloutManager(cluster, workloads, seconds=2 * demand.within + 120) as updates,
+        RolloutManager(cluster, workloads, seconds=2 * threshold.within + 120) as updates,
         traffic.fault("update"),
     ):
         rollouts = updates.restart(recorder)
-        updates.wait(recorder, rollouts, timeout=demand.within)
+        updates.wait(recorder, rollouts, timeout=threshold.within)
         rollbacks = updates.roll_back(recorder)
-        updates.wait(recorder, rollbacks, timeout=demand.within)
+        updates.wait(recorder, rollbacks, timeout=threshold.within)
     for action, batch in (("update", rollouts), ("rollback", rollbacks)):
         for rollout in batch:
-            _judge_completion(judge, rollout, action, demand)
+            _judge_completion(judge, rollout, action, threshold)
     _judge_requests(judge, traffic, updates, rollouts)
 
 
@@ -94,7 +94,7 @@ def check_unpullable_image(
     roll_out_unpullable_image(cluster, judge, present, demands["image"])
 
 
-def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Rolls out an init container with an unpullable image to every Deployment behind a Service, then rolls it back,
     under traffic. The result is inconclusive for a Deployment in which no pod waits for the image."""
     workloads, frontends = _select_workloads(
@@ -103,9 +103,9 @@ def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Invento
     if not workloads:
         return
     with (
-        Traffic(cluster, frontends, demand) as traffic,
+        Traffic(cluster, frontends, threshold) as traffic,
         StateRecorder(cluster) as recorder,
-        RolloutManager(cluster, workloads, seconds=2 * demand.within + 120) as updates,
+        RolloutManager(cluster, workloads, seconds=2 * threshold.within + 120) as updates,
         traffic.fault("an image that cannot be pulled"),
     ):
         rollouts, started = updates.roll_out_unpullable_image(recorder), clock.now()
@@ -114,16 +114,16 @@ def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Invento
                 state.asked > started + MIN_STALL_SECONDS
                 and all(rollout.pods_without_image(state) for rollout in rollouts)
             ),
-            timeout=demand.within,
+            timeout=threshold.within,
             what="every rollout is stalled on its image",
         )
         stalled = recorder.frames
         rollbacks = updates.roll_back(recorder)
-        updates.wait(recorder, rollbacks, timeout=demand.within)
+        updates.wait(recorder, rollbacks, timeout=threshold.within)
     for rollout in rollouts:
         _judge_stalled(judge, rollout, stalled)
     for rollout in rollbacks:
-        _judge_completion(judge, rollout, "rollback", demand)
+        _judge_completion(judge, rollout, "rollback", threshold)
     _judge_requests(judge, traffic, updates, rollouts)
 
 
@@ -202,7 +202,3 @@ def _rollback_obstacle(workload: Workload) -> str:
     if workload.kind == "Deployment":
         return ""
     return "a StatefulSet may wait for ever for a pod that cannot start, even after its template is rolled back"
-
-
-# Names of earlier releases.
-strand = roll_out_unpullable_image

@@ -81,18 +81,18 @@ class RolloutManager:
     def __exit__(self, *_: object) -> None:
         self._stack.close()
 
-    def restart(self, film: StateRecorder) -> list[Rollout]:
+    def restart(self, recorder: StateRecorder) -> list[Rollout]:
         """Starts a rollout of every workload."""
         stamp, started = nonce("restart"), list[Rollout]()
         for workload in self.workloads:
             path, rollback_patch = self._path(workload), _restart_patch(workload.annotations.get(STAMP))
             entry_id = undo.begin(self._cluster, str(workload), [Undo("PATCH", path, rollback_patch, STRATEGIC)])
             started += self._change(
-                film, workload, _restart_patch(stamp), entry_id, partial(self._patch, path, rollback_patch)
+                recorder, workload, _restart_patch(stamp), entry_id, partial(self._patch, path, rollback_patch)
             )
         return started
 
-    def roll_out_unpullable_image(self, film: StateRecorder) -> list[Rollout]:
+    def roll_out_unpullable_image(self, recorder: StateRecorder) -> list[Rollout]:
         """Starts a rollout of an init container whose image cannot be pulled, for Deployments only."""
         started: list[Rollout] = []
         for workload in self.workloads:
@@ -102,7 +102,7 @@ class RolloutManager:
             )  # there may be a newer release
             entry_id = undo.begin(self._cluster, str(workload), way={"of": IMAGES, **deployment})
             started += self._change(
-                film,
+                recorder,
                 workload,
                 _unpullable_patch(current),
                 entry_id,
@@ -131,12 +131,12 @@ class RolloutManager:
             return []
         return [rollout]
 
-    def roll_back(self, film: StateRecorder | None = None) -> list[Rollout]:
+    def roll_back(self, recorder: StateRecorder | None = None) -> list[Rollout]:
         """Rolls every template back; pods from before the rollout may stay. Raises `EnvironmentFailure` after all
         attempts; a failed rollback can be repeated."""
         started, errors = [], []
         for path, (rollout, entry_id, rollback_patch) in list(self._changed.items()):
-            rollback = _begin(rollout.workload, film.last if film else None)
+            rollback = _begin(rollout.workload, recorder.last if recorder else None)
             rollback.old -= rollout.old
             started.append(rollback)
             try:
@@ -150,13 +150,13 @@ class RolloutManager:
             raise EnvironmentFailure("; ".join(errors))
         return started
 
-    def wait(self, film: StateRecorder, updates: Iterable[Rollout], *, timeout: float) -> None:
+    def wait(self, recorder: StateRecorder, updates: Iterable[Rollout], *, timeout: float) -> None:
         """Waits until each rollout is complete: all replicas have the new template and are ready, and the last old pod
         is gone."""
         waiting = list(updates)
 
         def complete() -> bool:
-            current = film.last
+            current = recorder.last
             for rollout in waiting:
                 if rollout.ended is None:
                     obj = self._cluster.resource("apps/v1", rollout.workload.kind).get(

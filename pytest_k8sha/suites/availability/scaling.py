@@ -77,14 +77,12 @@ class Scaled:
         self.replicas = int((workload.get("status") or {}).get("readyReplicas") or 0)
         status = self.scaler.get("status") or {}
         active = next((c for c in status.get("conditions") or [] if c["type"] == "ScalingActive"), None)
-        is_active = active is not None and active["status"] == "True"
-        self.inactive = (
-            ""
-            if is_active
-            else f"{active['reason']}: {redact_text(active['message'])}"
-            if active
-            else "it has not been reconciled yet"
-        )
+        if active is None:
+            self.inactive = "it has not been reconciled yet"
+        elif active["status"] == "True":
+            self.inactive = ""
+        else:
+            self.inactive = f"{active['reason']}: {redact_text(active['message'])}"
         self.load = max([self.load, *_utilization_ratios(self.scaler)])
 
 
@@ -124,7 +122,7 @@ def check_autoscaling(
     scale(cluster, judge, present, demands["scale"])
 
 
-def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """Sends load to every autoscaled workload until it scales up, then waits until it scales back down.
 
     Raises `NotEvaluated` if there is no autoscaler.
@@ -145,7 +143,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThr
         return
     started_at = clock.now()
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
-    with Traffic(cluster, frontends, replace(demand, felt="")) as traffic:
+    with Traffic(cluster, frontends, replace(threshold, objective_text="")) as traffic:
         reached = {str(frontend) for frontend, _ in traffic.probes}
         _poll_until(
             cluster,
@@ -153,12 +151,12 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThr
             lambda autoscaler: _record(
                 autoscaler, autoscaler.risen, started_at, so=autoscaler.replicas > autoscaler.before
             ),
-            demand.within,
+            threshold.within,
         )
     traffic.judge_open(judge)
     tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
     ended, scaled_up = clock.now(), [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
-    longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + demand.within
+    longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + threshold.within
     _poll_until(
         cluster,
         scaled_up,
@@ -166,7 +164,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThr
         longest,
     )
     for autoscaler in tested:
-        _judge(judge, autoscaler, demand)
+        _judge(judge, autoscaler, threshold)
 
 
 def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:

@@ -67,7 +67,7 @@ def check_session_affinity(
     delete_session_pods(cluster, judge, present, demands["sessions"])
 
 
-def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, demand: TrialThreshold) -> None:
+def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
     """For each workload with session affinity, deletes a pod that does not serve the client, and then the one that
     does.
 
@@ -84,14 +84,14 @@ def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, de
             f"no Service declares session affinity: sessionAffinity: ClientIP, or the annotation "
             f"{service_frontends.STICKY}"
         )
-    with Traffic(cluster, [*frontends.values()], demand) as traffic, StateRecorder(cluster) as recorder:
+    with Traffic(cluster, [*frontends.values()], threshold) as traffic, StateRecorder(cluster) as recorder:
         sessions = [
             session
             for frontend, probe in traffic.probes
             if (session := _session(judge, recorder.last, frontend, probe)) is not None
         ]
         sessions = [session for session in sessions if _await_responses(judge, session)]
-        delete = partial(_delete_pods, cluster, judge, recorder, traffic, threshold=demand)
+        delete = partial(_delete_pods, cluster, judge, recorder, traffic, threshold=threshold)
         delete(
             [PodTarget(session.front.workload, session.others[0]) for session in sessions if session.others],
             action="delete",

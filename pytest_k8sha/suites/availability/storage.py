@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.resource_checks import FixBuilder
 
-Object = dict[str, Any]
 
 COPIES = 3
 """With three copies, one can be lost while another is being rebuilt."""

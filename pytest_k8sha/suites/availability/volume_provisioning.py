@@ -6,7 +6,7 @@ import copy
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
@@ -25,10 +25,10 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 
-Object = dict[str, Any]
 
 DEFAULT_CLASS_ANNOTATION = "storageclass.kubernetes.io/is-default-class"
 """The annotation of the default StorageClass. Of several defaults the newest is used, so all are tested."""
@@ -71,13 +71,13 @@ def check_claims(cluster: Cluster, namespace: str, demands: Mapping[str, TrialTh
     judge_classes(cluster, judge, namespace, demands["storage"])
 
 
-def judge_classes(cluster: Cluster, judge: Judge, namespace: str, demand: TrialThreshold) -> None:
+def judge_classes(cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold) -> None:
     """Creates a claim of each default class in the run's ``namespace``, and two pods that use it one after the other,
     on different nodes if possible."""
     names = defaults(cluster)
     image = escape_pods.ensure_image(cluster)
     with ThreadPoolExecutor(max_workers=len(names)) as pool:
-        list(pool.map(partial(_judge_class, cluster, judge, namespace, image, demand), names))
+        list(pool.map(partial(_judge_class, cluster, judge, namespace, image, threshold), names))
 
 
 def _judge_class(

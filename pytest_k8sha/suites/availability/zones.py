@@ -43,7 +43,7 @@ def lose(
     cluster: Cluster,
     judge: Judge,
     inventory: Inventory,
-    demand: TrialThreshold,
+    threshold: TrialThreshold,
     rescheduling: Rescheduling | None = None,
 ) -> None:
     """Stops a zone or a node, checks client requests and the placement of replicas, and starts it again.
@@ -55,16 +55,16 @@ def lose(
     failure_domain = choose(inventory)
     domain = str(failure_domain) if failure_domain.zone else f"node {failure_domain}"
     engine = rescheduling.engine if rescheduling else None
-    experiment = node_fault(cluster, "zone", "stop", failure_domain.nodes, prove_within=demand.within, engine=engine)
+    experiment = node_fault(cluster, "zone", "stop", failure_domain.nodes, prove_within=threshold.within, engine=engine)
     frontends = service_frontends.fronts(inventory)
     with (
-        Traffic(cluster, frontends, demand, avoid=sorted(failure_domain.nodes)) as traffic,
+        Traffic(cluster, frontends, threshold, avoid=sorted(failure_domain.nodes)) as traffic,
         StateRecorder(cluster) as recorder,
     ):
         before = recorder.last
         with experiment.judged(judge):
             traffic.mark(f"{domain} is lost", experiment.report.injected)
-            waiter = threading.Thread(target=_until_recovered, args=(traffic, demand), name="users", daemon=True)
+            waiter = threading.Thread(target=_until_recovered, args=(traffic, threshold), name="users", daemon=True)
             waiter.start()
             if rescheduling:
                 rescheduling.observe(experiment)

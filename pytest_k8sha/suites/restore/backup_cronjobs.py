@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.rules.judge import Judge
 
-Object = dict[str, Any]
 
 NAMED = re.compile(r"back-?up|dump|snapshot")
 """Matches names such as mysqldump or pgbackup. It identifies backup CronJobs if the plan lists none."""

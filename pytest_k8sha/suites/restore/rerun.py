@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import copy
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import nonce
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
-Object = dict[str, Any]
 
 JOB_TTL = 3600
 """Seconds after which the cluster deletes a finished job (``ttlSecondsAfterFinished``)."""

@@ -22,7 +22,7 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.results import Subject
+from pytest_k8sha.rules.workloads.results import Subject, listed
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
 from pytest_k8sha.suites.restore.controls import RESTORE
@@ -212,9 +212,8 @@ class _Trial:
         """A job may write a dump for each database, and only one of them is restored."""
         if dumps:
             names = [f"{dump} ({dump.size} bytes)" for dump in sorted(dumps, key=lambda dump: dump.size)]
-            suffix = f" and {len(names) - LISTED_DUMPS} more" if names[LISTED_DUMPS:] else ""
             remedy = "to test them, list the job once for each `file` in the restore plan"
-            description = f"not restored: {', '.join(names[:LISTED_DUMPS])}{suffix}; {remedy}"
+            description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
             self.judge.skip(_subject(self.plan, ": other dumps of that time"), description)
 
     def _finish(self, step: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import re
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import (
     group_of,
@@ -203,8 +203,9 @@ class Applier:
         return served >= {version["name"] for version in crd["spec"]["versions"] if version.get("served")}
 
     def _webhooks(self, kind: Kind, obj: Object, verb: str) -> Iterator[str]:
-        name = obj["metadata"].get("namespace")
-        namespace = self.client.look(name) if name else obj if kind.kind == "Namespace" else None
+        namespace: Mapping[str, Any] | None = obj if kind.kind == "Namespace" else None
+        if name := obj["metadata"].get("namespace"):
+            namespace = self.client.look(name)
         request = Request(
             "UPDATE" if verb == "changed" else "CREATE", kind.group, kind.plural, namespace, labels_of(obj)
         )

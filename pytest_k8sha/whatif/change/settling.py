@@ -108,7 +108,8 @@ def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
         busy, stuck = next(progress.busy(before), None), progress.unfinished(before)
         current = busy, {*stuck}, {(_uid(obj), is_serving(obj)) for obj in progress.objects.values()}
         if current != versions:
-            versions, quiet = current, clock.Deadline(_STALL if busy else _RETRY if stuck else _POLICY_REFRESH)
+            when_idle = _RETRY if stuck else _POLICY_REFRESH
+            versions, quiet = current, clock.Deadline(_STALL if busy else when_idle)
         if quiet.passed and not busy:
             return stuck
         if quiet.passed or deadline.passed:

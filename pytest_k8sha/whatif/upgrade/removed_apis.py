@@ -74,7 +74,9 @@ class Removal:
     @property
     def plural(self) -> str:
         name = self.kind.lower()
-        return f"{name[:-1]}ies" if name.endswith("y") else f"{name}es" if name.endswith("s") else f"{name}s"
+        if name.endswith("y"):
+            return f"{name[:-1]}ies"
+        return f"{name}es" if name.endswith("s") else f"{name}s"
 
     @property
     def successor(self) -> str:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.results import listed
 from pytest_k8sha.whatif.upgrade.plan import kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
+_LISTED = 3
 _PROXY = "kube-proxy"
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _IMAGE = re.compile(r"(?:.*/)?([^/:@]+?)(?:-amd64|-arm64)?(?::([^/@]+))?(?:@.*)?")
@@ -35,11 +37,12 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
         if component == _PROXY and minor and (kubelet := kubelets.get(node)) and abs(minor - kubelet) > _allowed(minor):
             mismatches[minor, kubelet].append(node)
     for (component, minor), nodes in components.items():
-        yield _against_api_server(upgrade, component, minor, _listed(nodes))
+        yield _against_api_server(upgrade, component, minor, listed(sorted(nodes), _LISTED))
     for (proxy, kubelet), nodes in mismatches.items():
+        names = listed(sorted(nodes), _LISTED)
         yield Finding.failed(
             ObjectRef.for_name(f"{_PROXY} 1.{proxy}"),
-            f"it runs with kubelet 1.{kubelet} on {_listed(nodes)}; the limit is {_allowed(proxy)} versions apart",
+            f"it runs with kubelet 1.{kubelet} on {names}; the limit is {_allowed(proxy)} versions apart",
             remedy=f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet",
             code=f"proxy-kubelet-skew:1.{kubelet}",
         )
@@ -94,7 +97,3 @@ def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nod
         remedy=f"upgrade it to 1.{current} before the control plane is upgraded, and again after each step{drain}",
         code="too-old",
     )
-
-
-def _listed(nodes: list[str]) -> str:
-    return ", ".join(sorted(nodes)[:3]) + (f" and {len(nodes) - 3} more" if nodes[3:] else "")

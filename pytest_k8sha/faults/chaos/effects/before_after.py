@@ -5,7 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.core import clock
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.chaos.engine import Observation
 
-Object = dict[str, Any]
 
 BASELINE_ATTEMPTS = 3
 """The number of baseline attempts. The one with the median duration is used."""

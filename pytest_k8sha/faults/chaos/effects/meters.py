@@ -6,7 +6,7 @@ observation is unknown and the experiment is inconclusive.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import TYPE_CHECKING, Literal, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
@@ -16,8 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
-
-Object = dict[str, Any]
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 def effect_present(description: str) -> Observation:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.kube.objects import controller, labels_of
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.chaos.engine import Plan
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes
 
-Object = dict[str, Any]
 
 MERGE = "application/merge-patch+json"
 

@@ -51,6 +51,6 @@ def test_a_member_that_is_named_and_does_not_run_is_missed() -> None:
     faults = SimpleNamespace(running=lambda _: (0, 2))
     provider = SimpleNamespace(listeners=lambda _: [SimpleNamespace(member=n) for n in range(3)])
     engine = MembersEngine(SimpleNamespace(faults=faults, provider=provider, state=None))  # type: ignore[arg-type]
-    for numbers, told in (([0, 1], ["member 1 runs no kube-scheduler"]), ([0], []), ([], [])):
+    for numbers, expected in (([0, 1], ["member 1 runs no kube-scheduler"]), ([0], []), ([], [])):
         wanted = order("two", "kill", members={"component": "kube-scheduler", "numbers": numbers})
-        assert engine.risks(wanted, engine.resolve(wanted).targets)["empty"] == told
+        assert engine.risks(wanted, engine.resolve(wanted).targets)["empty"] == expected

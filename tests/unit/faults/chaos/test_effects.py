@@ -91,7 +91,7 @@ def cluster(server: Server, tmp_path: Path) -> Any:
     return SimpleNamespace(client=client(f"http://127.0.0.1:{server.server_port}", tmp_path))
 
 
-FELT: dict[Effect, dict[str, bool | None]] = {
+PRESENT: dict[Effect, dict[str, bool | None]] = {
     "falls silent": {"silent": True, "unreached": True, "refused": False, "late": False, "gone": None},
     "fails": {"silent": True, "refused": True, "no page": False, "forbidden": None, "well": False},
     "slower": {"late": True, "well": False, "silent": None},
@@ -100,10 +100,11 @@ FELT: dict[Effect, dict[str, bool | None]] = {
 
 
 @pytest.mark.parametrize(
-    ("effect", "does", "felt"), [(effect, does, felt) for effect, seen in FELT.items() for does, felt in seen.items()]
+    ("effect", "does", "is_present"),
+    [(effect, does, is_present) for effect, seen in PRESENT.items() for does, is_present in seen.items()],
 )
 def test_a_pod_is_asked_through_the_api_server(
-    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, effect: Effect, does: str, felt: bool | None
+    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, effect: Effect, does: str, is_present: bool | None
 ) -> None:
     """Silence, a refusal and a late answer are each felt as what they are; where the API server itself is silent, or
     did not ask, nothing is known of the pod."""
@@ -111,11 +112,11 @@ def test_a_pod_is_asked_through_the_api_server(
     meter = Proxied(cluster(server, tmp_path), [POD], effect, by=LATE / 2 if effect == "slower" else 0)
     meter.before()
     server.does = does
-    assert meter.look().holds is felt, meter.look().seen
+    assert meter.look().holds is is_present, meter.look().seen
 
 
-@pytest.mark.parametrize(("more", "felt"), [(200_000_000, True), (100_000_000, False), (None, None)])
-def test_memory_in_use_is_felt(server: Server, tmp_path: Path, more: int | None, felt: bool | None) -> None:
+@pytest.mark.parametrize(("more", "is_present"), [(200_000_000, True), (100_000_000, False), (None, None)])
+def test_memory_in_use_is_detected(server: Server, tmp_path: Path, more: int | None, is_present: bool | None) -> None:
     """A stress of 256 MB counts when half of it at least is seen by the kubelet."""
     spec = {"stressors": {"memory": {"workers": 1, "size": "256MB"}}}
     meter = effects.meter(cluster(server, tmp_path), Part("StressChaos", spec), [POD])
@@ -123,4 +124,4 @@ def test_memory_in_use_is_felt(server: Server, tmp_path: Path, more: int | None,
     meter.before()
     assert meter.look().holds is False
     server.memory = 100_000_000 + more if more else None
-    assert meter.look().holds is felt
+    assert meter.look().holds is is_present

@@ -73,18 +73,18 @@ def test_a_file_means_what_it_says(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_each_mistake_is_told(tmp_path: Path, change: tuple[str, str], said: str) -> None:
+def test_each_mistake_is_reported(tmp_path: Path, change: tuple[str, str], said: str) -> None:
     """Each mistake is told with its file, line and field, and in words that say what to write."""
     assert GOOD.count(change[0]) == 1
-    told = problems(tmp_path, GOOD.replace(*change))
-    assert any(said in one for one in told), told
+    messages = problems(tmp_path, GOOD.replace(*change))
+    assert any(said in one for one in messages), messages
 
 
 def test_all_mistakes_of_all_documents_at_once(tmp_path: Path) -> None:
     """Two documents with three mistakes give three problems."""
     broken = GOOD.replace("34%", "34").replace("1m30s", "90")
-    told = problems(tmp_path, f"{broken}---\n{GOOD.replace('etcd', 'etcdd')}")
-    assert len(told) == 3, told
+    messages = problems(tmp_path, f"{broken}---\n{GOOD.replace('etcd', 'etcdd')}")
+    assert len(messages) == 3, messages
 
 
 def test_two_of_one_name_and_an_empty_file(tmp_path: Path) -> None:

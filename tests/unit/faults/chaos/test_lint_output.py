@@ -252,7 +252,7 @@ def test_fix_writes_the_file_and_judges_what_is_left(tmp_path: Path) -> None:
         assert "kind: Schedule" in path.read_text()
 
 
-def test_a_file_that_cannot_be_written_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_cannot_be_written_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Such as a third party's: it is no mistake of the linter."""
 
     def refuse(*_: object) -> None:

@@ -39,7 +39,7 @@ class Fixed:
         ([], None),
     ],
 )
-def test_all_effects_must_be_felt(looks: list[Observation], holds: bool | None) -> None:
+def test_all_effects_must_be_detected(looks: list[Observation], holds: bool | None) -> None:
     """One that is not felt, or not measured, is enough for the whole not to hold; without a meter nothing is known."""
     assert Together([Fixed(one) for one in looks]).look().holds is holds
 
@@ -54,7 +54,7 @@ class Changing(Fixed):
         return self.looks.pop(0)
 
 
-def test_effects_in_turn_need_not_be_felt_together() -> None:
+def test_effects_in_turn_need_not_be_detected_together() -> None:
     """Each is felt once, in any order of time; one that could not be measured, or none at all, is not enough."""
     meter = SequentialMeter(
         [

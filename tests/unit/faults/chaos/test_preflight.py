@@ -69,12 +69,12 @@ def test_a_pod_that_is_named_and_not_there_is_missed() -> None:
     there: Any = {"Pod": THREE, "PodDisruptionBudget": []}
     cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda _: there[kind]))
 
-    def told(*names: str) -> list[str]:
+    def unmatched(*names: str) -> list[str]:
         wanted, engine = an_order(pods={"namespaces": ["shop"], "names": names}), PodsEngine(cluster)
         return engine.risks(wanted, engine.resolve(wanted).targets)["empty"]
 
-    assert told("a", "shop/b") == told() == []
-    assert told("a", "shop/z") == ["no matching pod is named shop/z"]
+    assert unmatched("a", "shop/b") == unmatched() == []
+    assert unmatched("a", "shop/z") == ["no matching pod is named shop/z"]
 
 
 def test_a_budget_of_others_does_not_count() -> None:
@@ -86,8 +86,8 @@ def test_a_budget_of_others_does_not_count() -> None:
 def test_the_last_ready_replica_is_an_outage() -> None:
     """Nothing left that serves is told for each workload, and for a pod without an owner."""
     pods = [pod("a"), pod("b", ready=False), pod("lone", owner="")]
-    told = preflight.pod_risks(pods, [], ["uid-shop-a", "uid-shop-lone"])["outage"]
-    assert told == [
+    risks = preflight.pod_risks(pods, [], ["uid-shop-a", "uid-shop-lone"])["outage"]
+    assert risks == [
         "none of 1 ready pods of pod shop/lone would remain",
         "none of 1 ready pods of ReplicaSet shop/web would remain",
     ]
@@ -107,7 +107,7 @@ def test_the_quorum_of_an_etcd_in_pods_is_predicted() -> None:
 
 
 @pytest.mark.parametrize("space", ["kube-system", "kube-flannel", "calico-system", "chaos-mesh", "openshift-dns"])
-def test_a_system_namespace_is_told(space: str) -> None:
+def test_a_system_namespace_is_reported(space: str) -> None:
     """Pods that the cluster stands on are a risk of their own, in every namespace that the linter calls one."""
     pods = [pod("dns", space=space, owner="coredns"), pod("dns2", space=space, owner="coredns")]
     assert preflight.pod_risks(pods, [], [f"uid-{space}-dns"])["system"] == [
@@ -169,7 +169,7 @@ def test_zero_targets_are_refused() -> None:
         preflight.plan(an_order(), Candidates((), 7, "pods"), {}, ())
 
 
-def test_every_reason_is_told_at_once_and_accepted_by_name() -> None:
+def test_every_reason_is_reported_at_once_and_accepted_by_name() -> None:
     """Blast radius and risks are told together; what the order accepts by name passes, and is noted."""
     hit = (Target("Pod", "a", "shop"), Target("Pod", "b", "shop"))
     found = Candidates(hit, 3, "pods")

@@ -56,12 +56,12 @@ server.serve_forever()
 
 def started(folder: Path, port: int = 0) -> tuple[processes.Program, int]:
     """The service on ``data`` of the folder; its process and port."""
-    told = folder / "port"
-    told.unlink(missing_ok=True)
-    argv = [sys.executable, "-c", SERVICE, folder / "data", str(port), told]
+    port_file = folder / "port"
+    port_file.unlink(missing_ok=True)
+    argv = [sys.executable, "-c", SERVICE, folder / "data", str(port), port_file]
     program = processes.start(argv, log=folder / "log", die_with_parent=True)
-    soon(lambda: told.exists() and told.read_text(), "the service listens")
-    return program, int(told.read_text())
+    soon(lambda: port_file.exists() and port_file.read_text(), "the service listens")
+    return program, int(port_file.read_text())
 
 
 def test_a_service_is_killed_and_restored_from_a_copy(tmp_path: Path) -> None:

@@ -133,7 +133,7 @@ def test_the_interval_holds_the_point_that_the_store_went_back_to(
         assert measured.hi == float("inf")
 
 
-def test_a_hole_is_told_apart_from_a_rollback() -> None:
+def test_a_hole_is_distinguished_from_a_rollback() -> None:
     """A lost write with a survivor that was begun after its acknowledgement is a hole, and the prefix ends there."""
     plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 5
     ledger, _ = history(plan, [0.5] * 5)
@@ -327,7 +327,7 @@ def test_the_background_writer_goes_on_while_a_write_hangs(tmp_path: Path) -> No
     assert loss.acknowledged == len(ledger.attempts) - 1
 
 
-def test_a_broken_off_writer_is_told(tmp_path: Path) -> None:
+def test_a_broken_off_writer_is_reported(tmp_path: Path) -> None:
     """When the ledger cannot be written any more the measurement has a gap, and the gap does not count as calm."""
     ledger = Ledger.open(tmp_path / "ledger.jsonl")
     store = Memory(ledger.path)

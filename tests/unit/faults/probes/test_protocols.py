@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
 from tests.unit.faults.probes.test_pod_requests import POD, cluster
 
-PATIENCE = 0.3
+TIMEOUT = 0.3
 """Seconds that this agent waits for who says nothing; the real one waits 5."""
 
 
@@ -56,7 +56,7 @@ class Agent(BaseHTTPRequestHandler):
         get = f'Get "http://{there}/{request.decode()}": '
         late = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
         try:
-            with socket.create_connection(place, PATIENCE) as far:
+            with socket.create_connection(place, TIMEOUT) as far:
                 far.sendall(b"GET /" + request + b" HTTP/1.1\r\nHost: x\r\n\r\n")
                 said = far.recv(999)
         except TimeoutError:
@@ -79,7 +79,7 @@ class Agent(BaseHTTPRequestHandler):
 
     def _udp(self, place: tuple[str, int], request: bytes) -> dict[str, list[str]]:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as far:
-            far.settimeout(PATIENCE)
+            far.settimeout(TIMEOUT)
             far.connect(place)
             try:
                 far.send(request)

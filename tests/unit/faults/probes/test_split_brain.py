@@ -26,7 +26,7 @@ def history(spans: list[tuple[str, float]], seed: int) -> list[AcknowledgedWrite
 
 
 @given(SPANS, st.integers())
-def test_a_history_in_turns_is_never_told_as_more(spans: list[tuple[str, float]], seed: int) -> None:
+def test_a_history_in_turns_is_never_reported_as_more(spans: list[tuple[str, float]], seed: int) -> None:
     """However long requests were on their way: the turns that were suffice, and so no more are found; and every write
     lies in a turn of its member."""
     merged = [m for n, (m, _) in enumerate(spans) if n == 0 or spans[n - 1][0] != m]

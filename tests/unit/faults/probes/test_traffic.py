@@ -79,10 +79,10 @@ def test_annotations_say_otherwise() -> None:
     assert (one.rate, one.timeout) == (DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT)
 
 
-def test_demands_are_read_strictly() -> None:
+def test_thresholds_are_read_strictly() -> None:
     """A trial's objective or its time; what cannot be meant is told with what is allowed."""
     found = traffic_thresholds.read(["kubelet: error_rate <= 0.1%", "drain within 5min"])
-    assert found["kubelet"].felt == "error_rate <= 0.1%"
+    assert found["kubelet"].objective_text == "error_rate <= 0.1%"
     assert found["drain"].within == 300
     assert found["drain"].source == "given by the user"
     for wrong, words in (
@@ -98,28 +98,34 @@ def test_demands_are_read_strictly() -> None:
 
 def test_what_is_said_of_one_trial_adds_up() -> None:
     """Its objective and its time, in either order."""
-    for told in (["drain within 5min", "drain: longest <= 1s"], ["drain: longest <= 1s", "drain within 5min"]):
-        found = traffic_thresholds.read(told)["drain"]
-        assert (found.felt, found.within) == ("longest <= 1s", 300.0)
+    for overrides in (["drain within 5min", "drain: longest <= 1s"], ["drain: longest <= 1s", "drain within 5min"]):
+        found = traffic_thresholds.read(overrides)["drain"]
+        assert (found.objective_text, found.within) == ("longest <= 1s", 300.0)
 
 
 def test_every_default_can_be_read() -> None:
     """Each has a source, and an objective that a probe of the default rate can judge."""
-    for demand in traffic_thresholds.DEFAULTS.values():
-        assert demand.source
-        if demand.felt:
-            assert fitting(demand.felt, DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT) == (demand.felt, [])
+    for threshold in traffic_thresholds.DEFAULTS.values():
+        assert threshold.source
+        if threshold.objective_text:
+            assert fitting(threshold.objective_text, DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT) == (
+                threshold.objective_text,
+                [],
+            )
 
 
-def test_what_a_coarse_probe_cannot_judge_is_told() -> None:
+def test_what_a_coarse_probe_cannot_judge_is_reported() -> None:
     """A request that may take ten seconds cannot show an outage of five; a share of errors it can. The check is then
     open, and says which rate or time-out would do."""
     assert fitting("error_rate <= 1%, longest <= 5s", 20, 10)[0] == "error_rate <= 1%"
     (one,) = front(deployment(), service())
-    for felt, remedy in (("longest <= 1s", "timeout=1 or less"), ("error_rate <= 5%, longest <= 500ms", "rate=40")):
+    for objective_text, remedy in (
+        ("longest <= 1s", "timeout=1 or less"),
+        ("error_rate <= 5%, longest <= 500ms", "rate=40"),
+    ):
         judge = Judge()
         judge.ok(one, "the rest was met")
-        Traffic(Cluster.__new__(Cluster), [one], TrialThreshold(felt, 60.0, "given by the user")).judge(judge)
+        Traffic(Cluster.__new__(Cluster), [one], TrialThreshold(objective_text, 60.0, "given by the user")).judge(judge)
         verdict, why = judge.conclude()
         assert verdict is Verdict.INCONCLUSIVE
         assert remedy in why
@@ -143,7 +149,7 @@ def test_connections_do_not_show_that_no_request_was_lost() -> None:
 
 
 @pytest.mark.parametrize("name", ["kill", "ingress", "sessions"])
-def test_each_second_request_that_fails_is_felt(name: str) -> None:
+def test_each_second_request_that_fails_is_detected(name: str) -> None:
     """One of two pods starts for 40 s and is asked all that time: no outage lasts, and the demand is missed."""
 
     def seen(until: float) -> Outage:
@@ -153,10 +159,10 @@ def test_each_second_request_that_fails_is_felt(name: str) -> None:
         ]
         return Outage(samples, [Fault("a container is killed", 5.0, 5.1)])
 
-    felt = traffic_thresholds.DEFAULTS[name].felt
+    objective_text = traffic_thresholds.DEFAULTS[name].objective_text
     assert seen(45.0).longest.hi < 1
-    assert seen(45.0).verdict(felt) is Verdict.FAILED
-    assert seen(9.0).verdict(felt) is Verdict.PASSED
+    assert seen(45.0).verdict(objective_text) is Verdict.FAILED
+    assert seen(9.0).verdict(objective_text) is Verdict.PASSED
 
 
 class Wavering:
@@ -212,14 +218,16 @@ def test_fronts_that_are_down_are_waited_for_together() -> None:
 
 
 @pytest.mark.parametrize(
-    ("felt", "served", "verdicts"),
+    ("objective_text", "served", "verdicts"),
     [
         (traffic_thresholds.NO_ERRORS, ["web"], [Verdict.NOT_EVALUATED]),
         (traffic_thresholds.NO_ERRORS, [], [Verdict.INCONCLUSIVE] * 2),
         ("", [], []),
     ],
 )
-def test_services_that_cannot_be_probed_are_listed(felt: str, served: list[str], verdicts: list[Verdict]) -> None:
+def test_services_that_cannot_be_probed_are_listed(
+    objective_text: str, served: list[str], verdicts: list[Verdict]
+) -> None:
     """Beside others who were, they are none of the subjects; where nobody was, what they felt is open, unless nothing
     is demanded for them."""
     web, worker = (
@@ -229,7 +237,9 @@ def test_services_that_cannot_be_probed_are_listed(felt: str, served: list[str],
         ServiceFrontend(one, service(), "10.96.0.7", 80, "http", "/") for one in (web, worker) if one.name in served
     ]
     judge = Judge()
-    Traffic(Cluster.__new__(Cluster), fronts_, TrialThreshold(felt, 60.0, "")).judge_unasked(judge, [web, worker])
+    Traffic(Cluster.__new__(Cluster), fronts_, TrialThreshold(objective_text, 60.0, "")).judge_unasked(
+        judge, [web, worker]
+    )
     assert [finding.verdict for finding in judge.findings] == verdicts
 
 
@@ -251,7 +261,7 @@ def pod(uid: str, *, ready: bool = True, leaving: bool = False, node: str = "a")
     return PodState(uid, "shop", uid, node, {"app": "web"}, ready, leaving, 0, "", "")
 
 
-def film(looks: list[tuple[float, float, list[PodState]]]) -> StateRecorder:
+def recorded(looks: list[tuple[float, float, list[PodState]]]) -> StateRecorder:
     made = StateRecorder.__new__(StateRecorder)
     made._states = [
         ClusterState(asked, answered, {p.uid: p for p in pods}, {}, {}, {}) for asked, answered, pods in looks
@@ -261,7 +271,7 @@ def film(looks: list[tuple[float, float, list[PodState]]]) -> StateRecorder:
 
 def test_a_moment_has_bounds() -> None:
     """It came after the last look that was begun and did not see it, and by the end of the first that did."""
-    seen = film([(0, 0.2, [pod("1")]), (1, 1.3, []), (2, 2.1, [pod("2")]), (3, 3.1, [])])
+    seen = recorded([(0, 0.2, [pod("1")]), (1, 1.3, []), (2, 2.1, [pod("2")]), (3, 3.1, [])])
     there = seen.moment(lambda frame: "2" in frame.pods, since=0.5)
     assert (there.lo, there.hi) == (0.5, 1.6)
     never = seen.moment(lambda frame: "3" in frame.pods, since=0.0)
@@ -272,7 +282,7 @@ def test_a_moment_has_bounds() -> None:
 
 def test_a_wait_in_vain_is_covered_by_looks() -> None:
     """What has not come in its time is known not to have come in all of it, so that it fails and is not left open."""
-    seen = film([])
+    seen = recorded([])
 
     def look(over: threading.Event) -> None:
         while not over.wait(0.02):
@@ -295,7 +305,7 @@ def test_the_bounds_hold_the_truth(truth: float, looks: list[tuple[float, float]
         at = asked + takes / 2
         frames.append((asked, answered, [pod("1")] if at >= truth else []))
         clock = answered
-    found = film(frames).moment(lambda frame: "1" in frame.pods, since=0.0)
+    found = recorded(frames).moment(lambda frame: "1" in frame.pods, since=0.0)
     assert found.lo <= truth
     assert found.hi is None or found.hi >= truth
 
@@ -392,7 +402,11 @@ def test_an_update_is_over_when_nothing_old_is_left() -> None:
 
 def test_what_no_update_reaches_is_left_out() -> None:
     """A paused Deployment and a StatefulSet that waits to be told would only look stuck."""
-    paused, waiting, told = rolled(), rolled(), rolled()
+    paused, waiting, automatic = rolled(), rolled(), rolled()
     paused["spec"]["paused"] = True
     waiting["kind"], waiting["spec"]["updateStrategy"] = "StatefulSet", {"type": "OnDelete"}
-    assert [bool(rolling_update.update_obstacle(Workload(o))) for o in (paused, waiting, told)] == [True, True, False]
+    assert [bool(rolling_update.update_obstacle(Workload(o))) for o in (paused, waiting, automatic)] == [
+        True,
+        True,
+        False,
+    ]

@@ -171,7 +171,7 @@ def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int,
     assert [result.ok for result in results] == [ok, ok]
 
 
-def test_a_single_writer_is_not_told_to_run_twice() -> None:
+def test_a_single_writer_is_not_advised_to_run_twice() -> None:
     """The remedy for a database on one claim is replication."""
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "mysql"}}]
     pod = {"containers": [{"name": "db", "ports": [{"containerPort": 3306}]}], "volumes": volumes}

@@ -8,7 +8,7 @@ from pytest_k8sha.rules.workloads.images import waiting
 from tests.unit.workload_sample import bad, inventory, pods, strangers, verdicts, workload
 
 
-def test_a_pod_that_waits_for_its_image_is_told() -> None:
+def test_a_pod_that_waits_for_its_image_is_reported() -> None:
     """With image, reason and the kubelet's words; also in an init container. A pod that waits for something else is no
     subject of this rule, and a workload without pods none at all."""
     web, api, new = workload(), workload("api"), workload("new")

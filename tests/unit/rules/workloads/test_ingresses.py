@@ -59,8 +59,8 @@ def judged(one: dict[str, Any], **more: Any) -> Finding:
 
 def nginx(settings: dict[str, str] | None, **notes: str) -> Finding:
     """An Ingress of ingress-nginx, with annotations such as ``proxy_next_upstream``."""
-    told = {f"{Nginx.prefix}/{name.replace('_', '-')}": value for name, value in notes.items()}
-    return judged(ingress("nginx", **told), nginx={"k8s.io/ingress-nginx": Nginx(settings=settings)})
+    prefixed = {f"{Nginx.prefix}/{name.replace('_', '-')}": value for name, value in notes.items()}
+    return judged(ingress("nginx", **prefixed), nginx={"k8s.io/ingress-nginx": Nginx(settings=settings)})
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_the_settings_of_nginx_are_those_of_its_program(flags: list[str]) -> Non
     assert seen.ok is False
 
 
-def test_what_nginx_is_told_for_all_may_not_be_known() -> None:
+def test_the_global_settings_of_nginx_may_not_be_known() -> None:
     """Then an Ingress that says nothing wrong leaves it open: the ConfigMap may."""
     seen = nginx(None)
     assert (seen.ok, seen.open) == (None, True)

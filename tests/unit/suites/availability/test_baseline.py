@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
-DEMAND = traffic_thresholds.DEFAULTS["calm"]
+THRESHOLD = traffic_thresholds.DEFAULTS["calm"]
 CLUSTER: Any = SimpleNamespace()
 
 
@@ -38,7 +38,7 @@ class Answered(Traffic):
         return self
 
     def _seen(self, front: ServiceFrontend) -> Probe:
-        probe = availability(target(front), objective=self._threshold.felt)
+        probe = availability(target(front), objective=self._threshold.objective_text)
         outcomes = [Outcome.ERROR if self.fails and k % self.fails == 1 else Outcome.OK for k in range(self.requests)]
         samples = [Sample(k, k / 20, k / 20, k / 20 + 0.01, outcome) for k, outcome in enumerate(outcomes)]
         probe.samples = lambda: samples  # type: ignore[method-assign]
@@ -65,13 +65,13 @@ def test_nine_of_ten_requests_are_answered(fails: int, verdict: Verdict, monkeyp
     monkeypatch.setattr(Answered, "fails", fails)
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(door()), DEMAND)
+    baseline.probe_services(CLUSTER, judge, shop(door()), THRESHOLD)
     assert [(f.subject, f.verdict) for f in judge.findings] == [("Service shop/web", verdict)]
 
 
 @pytest.mark.usefixtures("leaps")
-@pytest.mark.parametrize(("lost", "demand"), [(1, "availability >= 99.9%"), (12, "availability >= 90%")])
-def test_a_blip_at_first_is_no_verdict(lost: int, demand: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("lost", "threshold"), [(1, "availability >= 99.9%"), (12, "availability >= 90%")])
+def test_a_blip_at_first_is_no_verdict(lost: int, threshold: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Of the first 110 requests it is too many, and of all that there is time for it is not."""
 
     class Growing(Answered):
@@ -84,16 +84,16 @@ def test_a_blip_at_first_is_no_verdict(lost: int, demand: str, monkeypatch: pyte
 
     monkeypatch.setattr(baseline, "Traffic", Growing)
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(door()), traffic_thresholds.TrialThreshold(demand, 60.0, "a test"))
+    baseline.probe_services(CLUSTER, judge, shop(door()), traffic_thresholds.TrialThreshold(threshold, 60.0, "a test"))
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
 
 
 @pytest.mark.parametrize(("requests", "enough"), [(499, False), (500, True)])
-def test_a_higher_demand_takes_more_requests(requests: int, enough: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_higher_objective_takes_more_requests(requests: int, enough: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without an error among few, a replica in fifty may just not have had its turn."""
     monkeypatch.setattr(Answered, "requests", requests)
-    demand = traffic_thresholds.TrialThreshold("availability >= 99%", 60.0, "a test")
-    with Answered(CLUSTER, service_frontends.fronts(shop(door())), demand) as traffic:
+    threshold = traffic_thresholds.TrialThreshold("availability >= 99%", 60.0, "a test")
+    with Answered(CLUSTER, service_frontends.fronts(shop(door())), threshold) as traffic:
         assert [baseline._has_enough_samples(probe) for _, probe in traffic.probes] == [enough]
 
 
@@ -114,7 +114,7 @@ def test_connections_alone_show_no_answer(monkeypatch: pytest.MonkeyPatch) -> No
     waited for."""
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(door(), path=""), DEMAND)
+    baseline.probe_services(CLUSTER, judge, shop(door(), path=""), THRESHOLD)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert service_frontends.PATH in judge.findings[0].seen
 
@@ -124,12 +124,12 @@ def test_services_without_an_address_or_a_workload_are_named(monkeypatch: pytest
     monkeypatch.setattr(baseline, "Traffic", Answered)
     left = [service("headless", clusterIP="None"), door("nobody", "nobody"), door("resting", "resting")]
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(*left), DEMAND)
+    baseline.probe_services(CLUSTER, judge, shop(*left), THRESHOLD)
     assert {f.verdict for f in judge.findings} == {Verdict.NOT_EVALUATED}
     assert len(judge.findings) == len(left)
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
     with pytest.raises(NotEvaluated, match="no Service"):
-        baseline.probe_services(CLUSTER, judge, inventory(workload()), DEMAND)
+        baseline.probe_services(CLUSTER, judge, inventory(workload()), THRESHOLD)
 
 
 def test_all_pods_have_their_turn() -> None:
@@ -154,6 +154,6 @@ def test_below_the_ceiling_no_twin_is_made() -> None:
     resource = SimpleNamespace(list=list, create=refuse)
     cluster: Any = SimpleNamespace(resource=lambda *_: resource)
     judge = Judge()
-    baseline.probe_services(cluster, judge, shop(door()), DEMAND)
+    baseline.probe_services(cluster, judge, shop(door()), THRESHOLD)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "above the ceiling of east" in judge.findings[0].seen

@@ -91,7 +91,7 @@ def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -
     """One that was made a moment ago allows no eviction until it is counted; those that never are cost half a minute in
     all, however many workloads they are for."""
     begun = clock.Deadline(counted)
-    told = {
+    details = {
         "causes": [
             {
                 "reason": "DisruptionBudget",
@@ -102,7 +102,7 @@ def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -
 
     def request(*_: Any, **__: Any) -> None:
         if not begun.passed:
-            raise ApiError(429, method="POST", path="/eviction", message="Cannot evict pod", details=told)
+            raise ApiError(429, method="POST", path="/eviction", message="Cannot evict pod", details=details)
 
     many = [workload(f"web-{number}") for number in range(4)]
     there = [pod for one in many for pod in pods(one, "node-0")]

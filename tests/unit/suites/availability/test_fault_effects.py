@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
-DEMAND = traffic_thresholds.DEFAULTS["kubelet"]
+THRESHOLD = traffic_thresholds.DEFAULTS["kubelet"]
 
 
 class Probed:
@@ -126,8 +126,8 @@ def test_each_pod_behind_a_service_has_its_turn(
     cluster: Any = SimpleNamespace(resource=lambda *_: resource, guard=SimpleNamespace(journal=None))
     asked = replica_loss.ServiceProbe("Ingress shop/web", service(), Target("http://127.0.0.1:1/"), 10.0, 5.0)
     judge = Judge()
-    demand = traffic_thresholds.TrialThreshold("longest <= 5s", 0.1, "a test")
-    replica_loss.lose_replicas(cluster, judge, [asked], demand, replica_loss.ReplicaFault("ingress", "kill"))
+    threshold = traffic_thresholds.TrialThreshold("longest <= 5s", 0.1, "a test")
+    replica_loss.lose_replicas(cluster, judge, [asked], threshold, replica_loss.ReplicaFault("ingress", "kill"))
     assert [name for name in Removal.log if name.startswith("web")] == taken
     assert [f.verdict for f in judge.findings] == verdicts
 
@@ -165,7 +165,7 @@ def seen(name: str, node: str, *, leaving: bool = False, uid: str = "", app: str
     return PodState(uid or name, "shop", name, node, {"app": app}, True, leaving, 0, "", "")
 
 
-def film(*looks: tuple[float, list[PodState]]) -> StateRecorder:
+def recorded(*looks: tuple[float, list[PodState]]) -> StateRecorder:
     made = StateRecorder.__new__(StateRecorder)
     made._states = [ClusterState(at, at + 0.1, {p.uid: p for p in there}, {}, {}, {}) for at, there in looks]
     return made
@@ -188,7 +188,7 @@ def test_a_name_waits_only_after_an_eviction(
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     looks = [(float(at), [seen("ledger-0", "node-1", leaving=at >= evicted)]) for at in range(1, 85)]
     there = node_loss.NodeLossResult(
-        "node-1", DEMAND, Traffic(Cluster.__new__(Cluster), [], DEMAND), film(*looks, (85.0, [second]))
+        "node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded(*looks, (85.0, [second]))
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], tolerated)], 80.0
     judge = Judge()
@@ -204,7 +204,7 @@ def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     looks = [(float(at), [seen("ledger-0", "node-1", leaving=at >= 20)]) for at in range(1, until + 1)]
     there = node_loss.NodeLossResult(
-        "node-1", DEMAND, Traffic(Cluster.__new__(Cluster), [], DEMAND), film(*looks, (85.0, [second]))
+        "node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded(*looks, (85.0, [second]))
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
     judge = Judge()
@@ -217,7 +217,10 @@ def test_a_second_pod_of_a_name_is_a_breach_however_late() -> None:
     ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     there = node_loss.NodeLossResult(
-        "node-1", DEMAND, Traffic(Cluster.__new__(Cluster), [], DEMAND), film((1.0, [first]), (78.0, [second]))
+        "node-1",
+        THRESHOLD,
+        Traffic(Cluster.__new__(Cluster), [], THRESHOLD),
+        recorded((1.0, [first]), (78.0, [second])),
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
     judge = Judge()
@@ -239,7 +242,7 @@ def test_a_declaration_whose_answer_was_lost_is_taken_back() -> None:
         guard=SimpleNamespace(journal=None),
         journal=None,
     )
-    there = node_loss.NodeLossResult("node-1", DEMAND, Traffic(Cluster.__new__(Cluster), [], DEMAND), film())
+    there = node_loss.NodeLossResult("node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded())
     with pytest.raises(TransportError), node_loss._OutOfServiceTaint(cluster, there):
         pytest.fail("the block must not begin")
     assert spec == {"taints": [{"key": "dedicated"}]}
@@ -255,12 +258,12 @@ class Standing(Traffic):
     def settle(self, timeout: float = 0.0) -> None: ...
 
 
-class Filmed(StateRecorder):
+class RecordedStates(StateRecorder):
     """A film of one look: ``web`` has a pod on each worker, ``api`` one on the control plane."""
 
     def __init__(self, _: Any) -> None:
         there = [seen("web-1", "node-1"), seen("web-2", "node-2"), seen("api-0", "node-0", app="api")]
-        self._states = film((0.0, there))._states
+        self._states = recorded((0.0, there))._states
 
     def __enter__(self) -> Self:
         return self
@@ -284,12 +287,12 @@ class Fault:
     judged = running
 
 
-def of_drain(cluster: Any, judge: Judge, found: Any, demand: Any) -> None:
-    draining.drain(cluster, found, demand).traffic.judge(judge)
+def of_drain(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
+    draining.drain(cluster, found, threshold).traffic.judge(judge)
 
 
-def of_kubelet(cluster: Any, judge: Judge, found: Any, demand: Any) -> None:
-    node_loss.kubelet(cluster, found, demand).traffic.judge(judge)
+def of_kubelet(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
+    node_loss.kubelet(cluster, found, threshold).traffic.judge(judge)
 
 
 @pytest.mark.parametrize("trial", [of_drain, of_kubelet, zones.lose])
@@ -301,7 +304,7 @@ def test_a_service_that_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytes
     monkeypatch.setattr(node_loss, "_claims", lambda *_: {})
     for module in (draining, node_loss, zones):
         monkeypatch.setattr(module, "Traffic", Standing)
-        monkeypatch.setattr(module, "StateRecorder", Filmed)
+        monkeypatch.setattr(module, "StateRecorder", RecordedStates)
     monkeypatch.setattr(faults, "Experiment", Fault)
     three = nodes(3, zones=1)
     three[0]["metadata"]["labels"]["node-role.kubernetes.io/control-plane"] = ""
@@ -313,7 +316,7 @@ def test_a_service_that_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytes
     verdicts = {}
     for every in ((web, api), (api,)):
         judge = Judge()
-        trial(Cluster.__new__(Cluster), judge, inventory(*every, nodes=three, pods=placed, services=doors), DEMAND)
+        trial(Cluster.__new__(Cluster), judge, inventory(*every, nodes=three, pods=placed, services=doors), THRESHOLD)
         verdicts |= {f.subject: f.verdict for f in judge.findings if f.subject.startswith("Service")}
     assert verdicts == {"Service shop/web": Verdict.PASSED, "Service shop/api": Verdict.NOT_EVALUATED}
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
@@ -324,11 +327,11 @@ def test_the_pod_that_answers_a_kept_client_is_taken(said: str, taken: str) -> N
     """By the name that its answers give; where they tell none, that nothing was felt proves nothing."""
     web = workload(selector={"matchLabels": {"app": "web"}})
     door = ServiceFrontend(web, service(sessionAffinity="ClientIP"), "10.96.0.7", 80, "http", "/")
-    traffic = Traffic(Cluster.__new__(Cluster), [], DEMAND)
+    traffic = Traffic(Cluster.__new__(Cluster), [], THRESHOLD)
     probe: Any = Probed(said)
     traffic.probes.append((door, probe))
     one, judge = pod_loss.PodTarget(web, "web-1"), Judge()
-    frame = film((0.0, [seen("web-1", "node-1"), seen("web-2", "node-2")])).last
+    frame = recorded((0.0, [seen("web-1", "node-1"), seen("web-2", "node-2")])).last
     pod_loss._target_affine_pod(judge, traffic, frame, [one])
     assert one.name == taken
     assert [f.verdict for f in judge.findings] == ([] if said == taken else [Verdict.INCONCLUSIVE])
@@ -348,7 +351,7 @@ def test_a_client_may_leave_a_pod_that_is_not_ready(strangers: list[int], away: 
     """Only who went elsewhere while its pod was ready was not kept. ``away``: the pod is not ready from 5 s on."""
     web = workload(selector={"matchLabels": {"app": "web"}})
     home, other = seen("web-1", "node-1"), seen("web-2", "node-2")
-    looks = film(*((float(at), [other] if away and at >= 5 else [home, other]) for at in range(1, 10)))
+    looks = recorded(*((float(at), [other] if away and at >= 5 else [home, other]) for at in range(1, 10)))
     who = ["web-2" if at in strangers or at > 9 else "web-1" for at in range(15)]
     samples = [Sample(at, float(at), float(at), at + 0.1, Outcome.OK, instance=who[at]) for at in range(1, 15)]
     probe: Any = SimpleNamespace(samples=lambda: samples)
@@ -362,10 +365,14 @@ def test_a_client_may_leave_a_pod_that_is_not_ready(strangers: list[int], away: 
 
 def test_an_autoscaler_may_miss_its_metrics_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """An old one says of its last look alone whether it had them: it is asked again before it is called idle."""
-    web, told = workload(replicas=1), ["False", "False", "True"]
+    web, statuses = workload(replicas=1), ["False", "False", "True"]
 
     def scaler() -> Any:
-        active = {"type": "ScalingActive", "status": told.pop(0) if len(told) > 1 else told[0], "reason": "no metrics"}
+        active = {
+            "type": "ScalingActive",
+            "status": statuses.pop(0) if len(statuses) > 1 else statuses[0],
+            "reason": "no metrics",
+        }
         target = {"type": "Utilization", "averageUtilization": 80}
         found = thing(
             "HorizontalPodAutoscaler",
@@ -385,7 +392,7 @@ def test_an_autoscaler_may_miss_its_metrics_once(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(scaling, "_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(scaling, "_can_scale_up", lambda _, one: idle.append(one.inactive))
     found = inventory(web, services=[service(clusterIP="10.96.0.7")], autoscalers=[scaler()])
-    scaling.scale(cluster, Judge(), found, DEMAND)
+    scaling.scale(cluster, Judge(), found, THRESHOLD)
     assert idle == [""]
 
 

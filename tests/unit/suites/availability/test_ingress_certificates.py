@@ -179,8 +179,8 @@ def test_what_cert_manager_cannot_make(held: Any, since: float, ok: bool | None)
 def test_a_short_certificate_may_be_renewed_in_time(due: float, ends: float, ok: bool) -> None:
     """One of 45 days is never valid for a month for long; what counts is that it is not overdue."""
     status = {"renewalTime": NOW + timedelta(days=due), "notAfter": NOW + timedelta(days=ends)}
-    told = {name: moment.isoformat().replace("+00:00", "Z") for name, moment in status.items()}
-    assert judged(LATE, order=order(ready=True, since=timedelta(days=9), **told)).ok is ok
+    timestamps = {name: moment.isoformat().replace("+00:00", "Z") for name, moment in status.items()}
+    assert judged(LATE, order=order(ready=True, since=timedelta(days=9), **timestamps)).ok is ok
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ class Halved:
 
 
 @pytest.mark.parametrize(("until", "verdict"), [(16.0, Verdict.FAILED), (6.0, Verdict.INCONCLUSIVE)])
-def test_a_loss_that_is_never_made_up_for_is_told(until: float, verdict: Verdict) -> None:
+def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Verdict) -> None:
     """No outage lasts a second, and requests fail for longer than the goal allows; what was seen for less is open."""
     judge, probe = Judge(), Halved(until)
     report = SimpleNamespace(
@@ -67,7 +67,7 @@ def test_a_loss_that_is_never_made_up_for_is_told(until: float, verdict: Verdict
 
 
 @pytest.mark.parametrize(("goal", "error"), [(10.0, None), (1.0, None), (10.0, NotRecovered("it never came back"))])
-def test_what_users_felt_is_judged_however_a_loss_ends(
+def test_requests_are_judged_however_a_loss_ends(
     goal: float, error: NotRecovered | None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """The API never answers again, and a member may not come back either: the probe and the ledger are judged all the

@@ -68,10 +68,10 @@ class Away:
 
 
 @pytest.mark.parametrize(
-    ("within", "back", "told"), [(30.0, 0.0, ""), (0.1, 0.15, ""), (0.1, 60.0, "was not recovered")]
+    ("within", "back", "message"), [(30.0, 0.0, ""), (0.1, 0.15, ""), (0.1, 60.0, "was not recovered")]
 )
 def test_a_pod_that_stays_away_has_failed(
-    within: float, back: float, told: str, monkeypatch: pytest.MonkeyPatch
+    within: float, back: float, message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whole again in time passes. Later fails, and never does so too, besides being told as what went wrong."""
     world, judge = Away(back), Judge()
@@ -94,4 +94,4 @@ def test_a_pod_that_stays_away_has_failed(
     found = {f.subject: f for f in judge.findings}
     assert found["Deployment shop/web"].verdict is (Verdict.FAILED if back else Verdict.PASSED)
     assert judge.conclude()[0] is found["Deployment shop/web"].verdict
-    assert told in (found["experiment delete"].seen if told else "")
+    assert message in (found["experiment delete"].seen if message else "")

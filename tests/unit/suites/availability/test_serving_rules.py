@@ -67,8 +67,8 @@ TRIALS: list[tuple[Any, str]] = [
     (ingress_controllers.lose_replica, "ingress"),
     (scaling.scale, "scale"),
     (zones.lose, "zone"),
-    (lambda cluster, _, found, demand: draining.drain(cluster, found, demand), "drain"),
-    (lambda cluster, _, found, demand: node_loss.kubelet(cluster, found, demand), "kubelet"),
+    (lambda cluster, _, found, threshold: draining.drain(cluster, found, threshold), "drain"),
+    (lambda cluster, _, found, threshold: node_loss.kubelet(cluster, found, threshold), "kubelet"),
 ]
 
 
@@ -78,8 +78,8 @@ def test_without_a_workload_nothing_is_taken_away(trial: Any, name: str) -> None
     judge, error = Judge(), None
     try:
         trial(Untouched(), judge, inventory(), traffic_thresholds.DEFAULTS[name])
-    except NotEvaluated as told:
-        error = told
+    except NotEvaluated as raised:
+        error = raised
     assert judge.conclude(error)[0] in {Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE}
 
 

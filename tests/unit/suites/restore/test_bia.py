@@ -44,7 +44,7 @@ def test_what_is_no_duration_is_refused(text: str) -> None:
         duration(text)
 
 
-def test_every_mistake_of_a_plan_is_told(tmp_path: Path) -> None:
+def test_every_mistake_of_a_plan_is_reported(tmp_path: Path) -> None:
     """With line and field, before any cluster is touched: unknown keys, values, files that are not there."""
     path = tmp_path / "plan.yaml"
     path.write_text(
@@ -52,9 +52,9 @@ def test_every_mistake_of_a_plan_is_told(tmp_path: Path) -> None:
         "objectStores:\n- {name: a}\n- {name: b, bucket: c, folder: d}\n"
         "records: x\n"
     )
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as raised:
         plan.load(path)
-    assert {p.field for p in told.value.problems} == {
+    assert {p.field for p in raised.value.problems} == {
         "etcd.snapshott",
         "etcd.max_age",
         "objectStores.0",
@@ -62,18 +62,18 @@ def test_every_mistake_of_a_plan_is_told(tmp_path: Path) -> None:
         "records",
     }
     path.write_text("bia: gone.yaml\nrecords: [gone.jsonl]\n")
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as raised:
         plan.load(path)
-    assert [p.field for p in told.value.problems] == ["bia", "records.0"]
+    assert [p.field for p in raised.value.problems] == ["bia", "records.0"]
 
 
 def test_a_claim_is_not_compared_with_itself(tmp_path: Path) -> None:
     """It holds what it holds, whatever was lost: the plan is refused, and says what to name instead."""
     path = tmp_path / "plan.yaml"
     path.write_text("volumes: [{namespace: shop, claim: data, restored: data}]\n")
-    with pytest.raises(FileProblems, match=r"'data' is the claim itself.*another claim of the namespace") as told:
+    with pytest.raises(FileProblems, match=r"'data' is the claim itself.*another claim of the namespace") as raised:
         plan.load(path)
-    assert [p.field for p in told.value.problems] == ["volumes.0"]
+    assert [p.field for p in raised.value.problems] == ["volumes.0"]
     path.write_text("volumes: [{namespace: shop, claim: data, restored: old}, {namespace: shop, claim: data}]\n")
     assert [one.restored for one in plan.load(path).volumes] == ["old", ""]
 
@@ -149,7 +149,7 @@ def test_the_examples_are_as_their_schemas_say() -> None:
         plan.Plan.model_validate(found)
 
 
-def test_every_mistake_of_a_bia_file_is_told(tmp_path: Path) -> None:
+def test_every_mistake_of_a_bia_file_is_reported(tmp_path: Path) -> None:
     """Unknown services, two of one name, and a circle of dependencies."""
     path = tmp_path / "bia.yaml"
     path.write_text(
@@ -160,9 +160,9 @@ def test_every_mistake_of_a_bia_file_is_told(tmp_path: Path) -> None:
         "critical_resources: [{name: people, services: [y]}]\n"
         "recovery_strategies: {x: hot-standby}\n"
     )
-    with pytest.raises(FileProblems) as told:
+    with pytest.raises(FileProblems) as raised:
         bia.load(path)
-    text = str(told.value)
+    text = str(raised.value)
     for words in ("no service 'z'", "no service 'y'", "no service 'x'", "two services are called 'b'"):
         assert words in text
     path.write_text(
@@ -195,8 +195,8 @@ def test_reliability_holds_the_true_figures(outages: list[tuple[float, float]], 
     for share in (0.0, 0.5, 1.0):
         true = [length + share * bar for length, bar in outages]
         mttr, mtbf = sum(true) / len(true), (span - sum(true)) / len(true)
-        for value, told in ((mttr, found.mttr), (mtbf, found.mtbf), (mtbf / (mtbf + mttr), found.availability)):
-            assert told.lo - 1e-6 <= value <= told.hi + 1e-6
+        for value, interval in ((mttr, found.mttr), (mtbf, found.mtbf), (mtbf / (mtbf + mttr), found.availability)):
+            assert interval.lo - 1e-6 <= value <= interval.hi + 1e-6
         assert found.nines.lo - 1e-6 <= reliability.nines(mtbf / (mtbf + mttr)) <= found.nines.hi + 1e-6
 
 
@@ -291,8 +291,8 @@ def test_the_parts_of_a_recovery_hold_the_true_ones(moments: list[float]) -> Non
             "verify": verified - back,
         }
         for part, value in true.items():
-            told = getattr(parts, part)
-            assert told.lo - 1e-6 <= max(0.0, value) <= told.hi + 1e-6, part
+            interval = getattr(parts, part)
+            assert interval.lo - 1e-6 <= max(0.0, value) <= interval.hi + 1e-6, part
 
 
 def test_availability_is_judged_by_records(tmp_path: Path) -> None:
