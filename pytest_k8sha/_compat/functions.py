@@ -13,3 +13,10 @@ def denying(cluster: Any, namespace: str, direction: str) -> list[str]:
         if direction in (policy["spec"].get("policyTypes") or ["Ingress"])
         and not (policy["spec"].get("podSelector") or policy["spec"].get(direction.lower()))
     ]
+
+
+def unmanaged_groups(inventory: Any) -> dict[str, list[Any]]:
+    """The pods of no workload, by ``Kind namespace/name`` of their owner."""
+    from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
+
+    return {str(owner): pods for owner, pods in by_owner(inventory).items()}

@@ -806,6 +806,7 @@ NAMES = {
     "faults.chaos.effects.connectivity": {"Object": "clusters.kube.resources:Object"},
     "rules.workloads.spread": {"wishes": "spread_constraints"},
     "rules.workloads.webhooks": {"Object": "clusters.kube.resources:Object"},
+    "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},
     "rules.workloads.containers": {
         "DEFAULT_GRACE": "rules.workloads.container_shutdown:DEFAULT_GRACE",

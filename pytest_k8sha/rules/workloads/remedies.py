@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 
-_NAME = re.compile(r"\S+ \S+( \([^)]*\))?")
 _FIELD = re.compile(r"spec\.template\.spec\.((?:containers|initContainers)\[[^\]]*\]\.)?(\w+)|spec\.(replicas)\b")
 
 
@@ -66,12 +65,9 @@ def for_autoscaler(scaler: Object, remedy: str) -> str:
 
 
 def workload_of(inventory: Inventory, result: Finding) -> Workload | None:
-    """The workload that a result is about. The subject is used only if the result has no object."""
-    if result.object:
-        indexes = inventory.indexes
-        return indexes.by_ref_id.get(id(result.object)) or indexes.by_name.get(str(result.object))
-    name = _NAME.match(result.subject)
-    return inventory.indexes.by_name.get(name[0]) if name else None
+    """The workload that a result is about. A result without an object must have the workload's name."""
+    indexes, name = inventory.indexes, str(result.object or result.name or result.subject)
+    return indexes.by_ref_id.get(id(result.object)) or indexes.by_name.get(name)
 
 
 def for_any_kind(

@@ -42,11 +42,6 @@ def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
     return pods_by_owner
 
 
-def groups(inventory: Inventory) -> dict[str, list[Object]]:
-    """The same as `by_owner`, by ``Kind namespace/name``."""
-    return {str(owner): pods for owner, pods in by_owner(inventory).items()}
-
-
 def unjudged(inventory: Inventory) -> Iterator[Finding]:
     """Skips the pods of no workload, and gives the reason."""
     for owner, pods in by_owner(inventory).items():

@@ -31,8 +31,8 @@ def test_pods_are_grouped_by_their_controller() -> None:
         alone,
         done,
     ]
-    found = unmanaged_pods.groups(inventory(web, pods=here, replica_sets=[replica_set]))
-    assert {name: len(group) for name, group in found.items()} == {
+    found = unmanaged_pods.by_owner(inventory(web, pods=here, replica_sets=[replica_set]))
+    assert {str(owner): len(group) for owner, group in found.items()} == {
         "Rollout shop/api": 2,
         "Cluster shop/db": 1,
         "Pod shop/bare-node-0-0": 1,
