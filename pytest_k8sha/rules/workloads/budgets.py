@@ -101,8 +101,8 @@ def _overlap(workload: Workload, budgets: list[Object]) -> Finding:
 
 def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
     cause = observation = "no PodDisruptionBudget matches its pods"
-    if others := inventory.indexes.budgets[workload.namespace]:
-        observation += f"; the budgets of the namespace select other pods: {_names(others, _with_selector)}"
+    if unrelated := inventory.indexes.budgets[workload.namespace]:
+        observation += f"; the budgets of the namespace select other pods: {_names(unrelated, _with_selector)}"
     # The disruption controller cannot evaluate maxUnavailable for pods whose owner has no scale subresource.
     limit = f"minAvailable: {inventory.wanted(workload) - 1}" if workload.derived else "maxUnavailable: 1"
     selector = text({"matchLabels": workload.labels})
