@@ -13,6 +13,7 @@ from pytest_k8sha.disaster_recovery.databases.services import SERVICE_TIMEOUT, a
 from pytest_k8sha.faults.chaos.experiment import Blocked
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.rules.tenancy.subjects import about
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -29,14 +30,14 @@ UNKNOWN = "not measured"
 
 def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
     """Adds the findings, and a row of the table `TABLE`."""
-    judge = judge.within(case.system.namespace)
+    judge = about(judge.within(case.system.namespace), database_ref(case.system))
     if case.inject is None:
         _judge_without_fault(judge, case)
         return
     row: dict[str, Any] = {"database": str(case), "fault": f"the primary {faults.DESCRIPTIONS[case.action]}"}
     row["write outage (s)"] = _judge_outage(judge, case, case.inject, threshold)
     if case.problem:
-        judge.unsure(f"{_subject(case)}: whole again", case.problem, about=database_ref(case.system))
+        judge.unsure(f"{_subject(case)}: whole again", case.problem)
     row["two primaries (s)"] = _judge_split_brain(judge, case)
     row["lost writes"] = _judge_loss(judge, case, case.inject)
     row["replication"] = f"{case.replication.mode} ({case.replication.setting})" if case.replication else UNKNOWN
@@ -50,20 +51,17 @@ def _subject(case: Case) -> str:
 
 
 def _judge_without_fault(judge: Judge, case: Case) -> None:
-    ref = database_ref(case.system)
     if isinstance(case.error, Blocked):
         remedy = "allow the eviction of one member at a time, and spread the members over nodes"
-        judge.bad(
-            case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked", about=ref
-        )
+        judge.bad(case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked")
     elif isinstance(case.error, NotEvaluated):
-        judge.skip(_subject(case), case.problem, about=ref)
+        judge.skip(_subject(case), case.problem)
     else:
-        judge.unsure(_subject(case), case.problem or "its leader was not stopped", about=ref)
+        judge.unsure(_subject(case), case.problem or "its leader was not stopped")
 
 
 def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
-    subject, ref = _subject(case), database_ref(case.system)
+    subject = _subject(case)
     if case.resumed is None:
         judge.bad(
             subject,
@@ -71,7 +69,6 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
             rule=f"writes are accepted again within {threshold.within:g} s ({threshold.source})",
             remedy=case.remedies.outage,
             code="writes-not-resumed",
-            about=ref,
         )
         return f"more than {threshold.within:g}"
     observation = f"{case.what}, and {case.resumed.member} accepted writes"
@@ -80,16 +77,14 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
         cut_off = case.action != faults.FROM_API and case.replication and case.replication.replaced_if_partitioned
         if cut_off or case.failover_problem:
             reason = case.failover_problem or "one should have; check that a quorum remains without the primary's pod"
-            judge.unsure(
-                subject, f"{observation}, so the trial does not show that a failover is safe: {reason}", about=ref
-            )
+            judge.unsure(subject, f"{observation}, so the trial does not show that a failover is safe: {reason}")
             return UNKNOWN
-    judge.ok(subject, observation, about=ref)
+    judge.ok(subject, observation)
     outage = case.writing.halt(inject.lo)
     if outage is None:
         return UNKNOWN
     remedy = case.remedies.outage
-    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject, about=ref)
+    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy=remedy, name=subject)
     return str(outage)
 
 
@@ -115,18 +110,17 @@ def _judge_split_brain(judge: Judge, case: Case) -> str:
         remedy=case.remedies.data_loss,
         name=subject,
         code="split-brain",
-        about=database_ref(case.system),
     )
     return str(overlap.duration) if overlap else "0"
 
 
 def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
-    name, ref = _subject(case), database_ref(case.system)
+    name = _subject(case)
     subject = f"{name}: acknowledged writes"
     try:
         losses = case.writing.lost(inject)
     except K8shaError as error:
-        judge.unsure(subject, str(error), about=ref)
+        judge.unsure(subject, str(error))
         return UNKNOWN
     count = sum(len(loss.lost) for loss in losses.values())
     rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
@@ -142,7 +136,7 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
             verdict, observation = thresholds.verdict(window, rpo), f"{observation}; the lost writes span {window} s"
     judge.measure(f"{name}: writes lost", count, "writes")
     if verdict is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, f"{observation}: the measurement is too coarse to tell", about=ref)
+        judge.unsure(subject, f"{observation}: the measurement is too coarse to tell")
     else:
         judge.that(
             verdict is Verdict.PASSED,
@@ -152,7 +146,6 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
             remedy=case.remedies.data_loss,
             name=name,
             code="data-altered" if altered else "writes-lost",
-            about=ref,
         )
     return f"{count} of {sum(loss.acknowledged for loss in losses.values())}"
 
@@ -177,14 +170,13 @@ def _judge_services(judge: Judge, case: Case) -> None:
             remedy="a partitioned member cannot remove its own role label: use a readiness probe that fails on a "
             "member that is neither the primary nor replicating from it",
             code="service-wrong-member",
-            about=database,
         )
     try:
         problems = await_write_services(
             database, lambda: [member for member, status in database.statuses()[0].items() if status.primary]
         )
     except K8shaError as error:
-        judge.unsure(f"{_subject(case)}: Services", str(error), about=database)
+        judge.unsure(f"{_subject(case)}: Services", str(error))
         return
     for name, problem in problems.items():
         judge.that(
@@ -194,5 +186,4 @@ def _judge_services(judge: Judge, case: Case) -> None:
             rule="a Service for writes leads to the primary",
             remedy="select the primary by a label that the failover moves, not by the name of a pod",
             code="service-wrong-member",
-            about=database,
         )

@@ -28,6 +28,7 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -310,9 +311,9 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
     for round_name in rounds:
         for name, arrival in course.rounds[round_name].items():
             cluster = ClusterSubject(name)
-            subject = f"{round_name} in {cluster}"
+            subject = Subject(f"{round_name} in {cluster}", cluster)
             hi = arrival.after.hi if arrival.after.bounded else None
-            judge.measure(subject, arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi)
+            judge.measure(str(subject), arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi)
             description = f"done after {arrival.after} s, {course.limit:g} s allowed"
             if hi is None:
                 engine_status = course.said[round_name].get(name) or "no problem"
@@ -322,21 +323,13 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
                 )
             match arrival.verdict(course.limit):
                 case Verdict.PASSED if round_name == "removal" and not course.rounds["creation"][name].after.bounded:
-                    judge.unsure(
-                        subject, "the objects never arrived there, so there was nothing to remove", about=cluster
-                    )
+                    judge.unsure(subject, "the objects never arrived there, so there was nothing to remove")
                 case Verdict.PASSED:
-                    judge.ok(subject, description, about=cluster)
+                    judge.ok(subject, description)
                 case Verdict.FAILED:
-                    judge.bad(
-                        subject,
-                        seen=description,
-                        name=str(cluster),
-                        code=f"propagation-timeout:{round_name}",
-                        about=cluster,
-                    )
+                    judge.bad(subject, seen=description, name=str(cluster), code=f"propagation-timeout:{round_name}")
                 case _:
-                    judge.unsure(subject, arrival.problem or description, about=cluster)
+                    judge.unsure(subject, arrival.problem or description)
 
 
 @check(
@@ -384,12 +377,8 @@ def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
     for name, problem in course.unseen.items():
         judge.unsure(ClusterSubject(name), problem)
     for name, change in course.undone.items():
-        judge.that(
-            not change,
-            ClusterSubject(name),
-            seen=change or f"unchanged for {course.steady:g} s",
-            code="change-reverted",
-        )
+        description = change or f"unchanged for {course.steady:g} s"
+        judge.that(not change, ClusterSubject(name), seen=description, code="change-reverted")
 
 
 def _unmarked(obj: Object, marks: tuple[str, ...]) -> Object:

@@ -11,11 +11,11 @@ from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.federation_sample import judge_time, outage, temporary_sample
 
 if TYPE_CHECKING:
@@ -73,6 +73,7 @@ def _share(sample: Sample, cluster: str) -> str:
 )
 def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
     """The cluster that is left out first is chosen next, which proves that objects can reach it."""
+    judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
         names = list(sample.members)
         for step, chosen in (("placement", names[:-1]), ("new placement", names[1:])):
@@ -81,11 +82,7 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
                 return
             for name, problem in _first_problem(sample, sample.difference).items():
                 if problem:
-                    judge.bad(
-                        ObjectRef.for_name(f"{step} in cluster {name}"),
-                        seen=f"it was right, and then {problem}",
-                        code="not-steady",
-                    )
+                    judge.bad(f"{step} in cluster {name}", seen=f"it was right, and then {problem}", code="not-steady")
 
 
 @trial(
@@ -216,6 +213,7 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
 )
 def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
     """Afterwards a change must arrive again, and the engine must not have recreated the workload."""
+    judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
         experiment, placement = outage(sample.engine.hub, sample.plan), Placement(list(sample.members))
 
@@ -240,11 +238,7 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
         for name, arrival in arrivals.items():
             subject = f"replacing a pod without the hub in cluster {name}"
             if judge_time(judge, subject, arrival, sample.plan.propagation.within, "needs-hub") and problems[name]:
-                judge.bad(
-                    ObjectRef.for_name(subject),
-                    seen=f"the pod was replaced, and then {problems[name]}",
-                    code="not-steady",
-                )
+                judge.bad(subject, seen=f"the pod was replaced, and then {problems[name]}", code="not-steady")
         began = sample.submit(placement, 2, runs=True)
         _judge_each(judge, sample, "a change after the hub's return", sample.difference, began, "hub-not-back")
         for name, uid in uids().items():

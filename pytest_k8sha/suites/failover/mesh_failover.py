@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import Impact, ObjectRef
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.meshes.callers import summary
 from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
@@ -84,6 +85,7 @@ def failover_trial(local: Testbed, remote: Testbed, judge: Judge) -> None:
 
 def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: Interval, limit: float) -> bool:
     """Measures the time from a change until one server serves all requests. Returns whether it does."""
+    judge = about(judge, None)
     earliest, latest = change.lo, 0.0
 
     def observe() -> list[Reply]:
@@ -97,16 +99,10 @@ def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: 
 
     replies = settle(observe, lambda batch: served_by(batch, [server]), limit)
     if latest:
-        thresholds.within(
-            judge,
-            subject,
-            (Interval(earliest, latest) - change).at_least(0.0),
-            limit,
-            about=ObjectRef.for_name(subject),
-        )
+        thresholds.within(judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit)
     else:
         observation = f"after {limit:g} s, requests still did not all go to pod {server}: {summary(replies)}"
-        judge.bad(ObjectRef.for_name(subject), seen=observation, code="traffic-not-moved")
+        judge.bad(subject, seen=observation, code="traffic-not-moved")
     return bool(latest)
 
 

@@ -6,13 +6,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import parts
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.split_brain import writer_terms
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.plan import Objectives
@@ -119,6 +120,7 @@ def check_reply_loss(failover: DrillEnvironment, answers_lost: Trial, judge: Jud
 
 def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Checks that the fault took effect, and that users could read and write again in time and find their data."""
+    judge = about(judge, None)
     for report in trial.reports:
         judge.ok(f"{report.title}: {trial.first}", report.effect)
     restored = trial.given.start if trial.given else float("inf")
@@ -128,14 +130,7 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
         judge.ok(f"who {'answered' if trial.no_ledger else 'wrote'} afterwards", ", ".join(serving) + source)
     if trial.no_ledger:
         skip_data_loss(judge, trial)
-    within(
-        judge,
-        "RTO",
-        trial.recovery(),
-        goals.rto,
-        "check the status and the log of the mechanism",
-        about=ObjectRef.for_name("RTO"),
-    )
+    within(judge, "RTO", trial.recovery(), goals.rto, "check the status and the log of the mechanism")
     try:
         parts(trial).measure(judge)
     except Inconclusive as error:
@@ -147,7 +142,6 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
             seen=f"{trial.second} never took over: it {no_requests} of users",
             name="mechanism",
             code="no-failover",
-            about=ObjectRef.for_name("mechanism"),
         )
     if trial.given:
         within(
@@ -157,7 +151,6 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
             goals.rto,
             name=trial.first,
             code="outage-on-return",
-            about=ObjectRef.for_name(trial.first),
         )
     judge.timelines.append(trial.timeline)
     if not trial.no_ledger:
@@ -184,10 +177,11 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
 
     This is checked both during the fault and at the end: data that return with the primary were missing until then.
     """
+    judge = about(judge, None)
     require_ledger(trial.no_ledger)
     during_fault = {f"users, while {trial.first} was lost": trial.away} if trial.away else {}
     if trial.given and not during_fault:
-        judge.unsure(ObjectRef.for_name("the data"), f"users could not read their data while {trial.first} was down")
+        judge.unsure("the data", f"users could not read their data while {trial.first} was down")
     for clients, loss in {**during_fault, **require_losses(trial)}.items():
         judge.measure(f"writes acknowledged to {clients}", loss.acknowledged, "writes")
         judge.measure(f"writes lost of {clients}", len(loss.lost), "writes")
@@ -199,7 +193,6 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
             remedy="no rollback explains this: check the replication between the members",
             name=clients,
             code="data-altered",
-            about=ObjectRef.for_name(clients),
         )
         within(
             judge,
@@ -209,7 +202,6 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
             "acknowledge only writes that the standby has, or relax the RPO",
             name=clients,
             code="rpo-exceeded",
-            about=ObjectRef.for_name(clients),
         )
 
 
@@ -231,11 +223,10 @@ def check_error_rate(failover: DrillEnvironment, cluster_lost: Trial, judge: Jud
 def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Checks the share of failed requests within the objective's window, which starts at the fault. A missed sample may
     have been a failure."""
+    judge = about(judge, None)
     if not trial.recovery().bounded:
         judge.bad(
-            ObjectRef.for_name("users"),
-            seen="they were not served again, so their errors are unbounded",
-            code="service-not-restored",
+            "users", seen="they were not served again, so their errors are unbounded", code="service-not-restored"
         )
         return
     end = trial.fault.start + goals.window
@@ -251,13 +242,9 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
             case Verdict.PASSED:
                 judge.ok(operation, summary)
             case Verdict.FAILED:
-                judge.bad(
-                    ObjectRef.for_name(operation),
-                    seen=f"{summary}; the limit is {goals.errors:g} %",
-                    code="error-rate-too-high",
-                )
+                judge.bad(operation, seen=f"{summary}; the limit is {goals.errors:g} %", code="error-rate-too-high")
             case _:
-                judge.unsure(ObjectRef.for_name(operation), f"{summary}: too many samples were missed to tell")
+                judge.unsure(operation, f"{summary}: too many samples were missed to tell")
 
 
 @check(
@@ -273,6 +260,7 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
 )
 def check_fencing(request: Any, judge: Judge) -> None:
     """``request`` is pytest's fixture: each fault is requested separately, because a plan need not define all."""
+    judge = about(judge, None)
     # The old writer resumes after the first fault, and keeps running during the other two.
     for part in (cluster_faults.WORKLOAD, cluster_faults.PATH, cluster_faults.ANSWERS):
         try:
@@ -280,28 +268,29 @@ def check_fencing(request: Any, judge: Judge) -> None:
         except NotEvaluated as error:
             # A network partition is the main cause of split brain, so the check is inconclusive without one.
             report = judge.unsure if part is cluster_faults.PATH else judge.skip
-            report(ObjectRef.for_name(part.title), str(error))
+            report(part.title, str(error))
         except K8shaError as error:
-            judge.unsure(ObjectRef.for_name(part.title), str(error))
+            judge.unsure(part.title, str(error))
 
 
 def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     """Checks that a member that lost the write role does not write while another one does. Uses the acknowledged writes
     of users and of the clients that bypass the mechanism."""
+    judge = about(judge, None)
     require_ledger(trial.no_ledger)
     acks = sorted((ack for group in trial.acks.values() for ack in group), key=lambda ack: ack.settled)
-    subject, failback_at = ObjectRef.for_name(trial.title), trial.home
+    failback_at = trial.home
     during_fault = [ack for ack in acks if ack.settled < failback_at]
     when = "after the failback was requested, " if trial.returned else f"after {trial.first} was back, "
     # The last write before the failback shows which member has lost the write role since.
     parts = {"": during_fault, when: acks[max(0, len(during_fault) - 1) :]}
     if len({ack.member for ack in acks}) < 2:
-        judge.unsure(subject, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}")
+        judge.unsure(trial.title, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}")
         return
     for member, answers in (trial.late or {trial.first: 0}).items():
         if not answers:
             judge.unsure(
-                subject,
+                trial.title,
                 f"no client wrote to {member} directly after it lost the write role, so a second writer may "
                 f"have gone unnoticed; set members.{member}.url to its direct URL",
             )
@@ -312,7 +301,6 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
         seen=broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}",
         name=name,
         code="split-brain",
-        about=ObjectRef.for_name(name or trial.title),
     )
 
 
@@ -332,18 +320,18 @@ def check_failback(workload_lost: Trial, judge: Judge) -> None:
 
 def data_kept(judge: Judge, trial: Trial) -> None:
     """Checks that the writes that other members accepted during the fault survive the failback."""
+    judge = about(judge, None)
     require_ledger(trial.no_ledger)
     loss, users = require_losses(trial)["users"], trial.acks["users"]
     standby_writes = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
-    subject = ObjectRef.for_name("failback")
     if not standby_writes:
-        judge.unsure(subject, f"no member took over from {trial.first}, so there was no failback")
+        judge.unsure("failback", f"no member took over from {trial.first}, so there was no failback")
         return
     failback = trial.returned
     since = failback.fault.start if failback else max(standby_writes.values())
     primary_writes = [ack for ack in users if ack.member == trial.first and ack.invoked > since]
     if not failback and not primary_writes:
-        judge.unsure(subject, f"{trial.first} is reported as active, but accepted no further user write")
+        judge.unsure("failback", f"{trial.first} is reported as active, but accepted no further user write")
         return
     judge.that(
         bool(primary_writes),
@@ -351,7 +339,6 @@ def data_kept(judge: Judge, trial: Trial) -> None:
         seen=f"acknowledged {len(primary_writes)} writes",
         name=trial.first,
         code="no-writes-after-failback",
-        about=ObjectRef.for_name(trial.first),
     )
     lost_writes = sorted(standby_writes.keys() & {*loss.lost, *loss.corrupt})
     summary = f"{len(lost_writes)} of {len(standby_writes)} writes are lost"
@@ -363,7 +350,6 @@ def data_kept(judge: Judge, trial: Trial) -> None:
         remedy=remedy,
         name="ledger",
         code="writes-lost-in-failback",
-        about=ObjectRef.for_name("ledger"),
     )
     if failback and failback.refused:
         judge.skip("the order", f"the mechanism refused the failback, so a switch was used: {failback.refused}")

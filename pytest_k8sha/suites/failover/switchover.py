@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.failover.scenarios import scenarios
 from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
 from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO
 from pytest_k8sha.faults.probes.split_brain import writer_terms
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.service_failover import (
     DRILL_CONTROLS,
     little_lost,
@@ -57,13 +57,13 @@ def calm(judge: Judge, trial: Trial, goals: Objectives) -> None:
 
 
 def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -> None:
+    judge = about(judge, None)
     verb = "served" if trial.no_ledger else "wrote"
     before = trial.returned.fault.start if trial.returned else float("inf")
     terms = writer_terms([ack for ack in trial.acks["users"] if ack.settled < before])
     if len(terms) < 2:
         judge.unsure(
-            ObjectRef.for_name("the first failover"),
-            f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time",
+            "the first failover", f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
         )
         return
     if len(terms) > 2:
@@ -74,12 +74,11 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
             f"and {objectives.calm:g} s of cooldown are required",
             name="mechanism",
             code="failover-flapping",
-            about=ObjectRef.for_name("mechanism"),
         )
         return
     if trial.held < SECOND_FAULT_RATIO:
         judge.unsure(
-            ObjectRef.for_name("a second failover"),
+            "a second failover",
             f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell",
         )
         return
@@ -105,6 +104,7 @@ def check_unhealthy_target(failover: DrillEnvironment, switched: Trial, judge: J
 def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Objectives) -> None:
     """Checks that a switchover to an unhealthy member moves no user. ``well`` is the positive control: the same command
     while that member was healthy. Without it, a broken mechanism would pass."""
+    judge = about(judge, None)
     _require_standby(trial)
     requests = f"reads at {trial.second}" if trial.no_ledger else f"writes to {trial.second}"
     judge.control(well.moved, f"the same command moves users to {trial.second} while it is healthy")
@@ -112,16 +112,9 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     reply = trial.refused or trial.failed or "the mechanism accepted the command"
     summary = f"{len(moved_writes)} were {'answered' if trial.no_ledger else 'acknowledged'} there; {reply}"
     if trial.failed and not moved_writes:
-        judge.unsure(ObjectRef.for_name(requests), f"cannot tell whether the command was refused: {trial.failed}")
+        judge.unsure(requests, f"cannot tell whether the command was refused: {trial.failed}")
     else:
-        judge.that(
-            not moved_writes,
-            requests,
-            seen=summary,
-            name=trial.second,
-            code="switched-to-unhealthy-member",
-            about=ObjectRef.for_name(trial.second),
-        )
+        judge.that(not moved_writes, requests, seen=summary, name=trial.second, code="switched-to-unhealthy-member")
     within(
         judge,
         f"users, when {trial.second} was ordered to serve",
@@ -129,7 +122,6 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
         goals.pause,
         "refuse a switchover to an unhealthy member",
         name=trial.second,
-        about=ObjectRef.for_name(trial.second),
     )
 
 
@@ -164,14 +156,9 @@ def check_drain(failover: DrillEnvironment, judge: Judge) -> None:
 def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Checks that an accepted switchover moves every user in time and loses nothing. A user whom the primary still
     serves after the allowed pause has not been moved."""
+    judge = about(judge, None)
     if problem := trial.refused or trial.failed:
-        judge.bad(
-            "the order",
-            seen=f"it was not accepted: {problem}",
-            name="mechanism",
-            code="switchover-refused",
-            about=ObjectRef.for_name("mechanism"),
-        )
+        judge.bad("the order", seen=f"it was not accepted: {problem}", name="mechanism", code="switchover-refused")
         return
     if trial.shared:
         _require_standby(trial)
@@ -192,10 +179,7 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         if trial.shared and members is reads:
             judge.skip(clients, f"the plan gives {trial.first} a share of the reads, whichever member serves")
         elif trial.by_status and members and moved_count == len(members):
-            judge.unsure(
-                ObjectRef.for_name(clients),
-                f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}",
-            )
+            judge.unsure(clients, f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}")
         elif members:
             judge.that(
                 moved_count == len(members),
@@ -203,14 +187,10 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
                 seen=summary,
                 name="users",
                 code="readers-not-switched" if "reads" in description else "writers-not-switched",
-                about=ObjectRef.for_name("users"),
             )
         else:
-            judge.unsure(
-                ObjectRef.for_name(clients),
-                f"no user got a response between the pause of {goals.pause:g} s and the failback",
-            )
-    within(judge, "the pause for users", trial.recovery(), goals.pause, name="users", about=ObjectRef.for_name("users"))
+            judge.unsure(clients, f"no user got a response between the pause of {goals.pause:g} s and the failback")
+    within(judge, "the pause for users", trial.recovery(), goals.pause, name="users")
     if trial.no_ledger:
         skip_data_loss(judge, trial)
         return
@@ -221,5 +201,4 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
             seen=str(loss),
             name=clients,
             code="data-altered" if loss.altered else "writes-lost",
-            about=ObjectRef.for_name(clients),
         )

@@ -11,6 +11,7 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan, aged
 from pytest_k8sha.faults.probes.control_plane import server_time
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
@@ -65,15 +66,13 @@ def snapshots(
     metas = [claim["metadata"] for claim in cluster.resource("v1", "PersistentVolumeClaim").list()]
     existing_claims = {(meta["namespace"], meta["name"]) for meta in metas}
     for namespace, claim in sorted(snapshots_by_claim.keys() | plans.keys()):
-        subject, ref = f"claim {namespace}/{claim}", ObjectRef("PersistentVolumeClaim", claim, namespace)
+        subject = Subject(f"claim {namespace}/{claim}", ObjectRef("PersistentVolumeClaim", claim, namespace))
         if (namespace, claim) not in existing_claims | plans.keys():
-            judge.skip(
-                subject, "only its snapshots exist; if the claim should exist too, list it in `volumes`", about=ref
-            )
+            judge.skip(subject, "only its snapshots exist; if the claim should exist too, list it in `volumes`")
             continue
         if not (snapshots_by_claim.get((namespace, claim)) or (namespace, claim) in plans):
             explanation = "all its snapshots are being deleted, as some backup tools do; if some should remain, list it"
-            judge.unsure(subject, f"{explanation} in `volumes`", about=ref)
+            judge.unsure(subject, f"{explanation} in `volumes`")
             continue
         plan = plans.get((namespace, claim)) or aged(VolumePlan(namespace=namespace, claim=claim), rpo)
         problems = _snapshot_problems(snapshots_by_claim.get((namespace, claim), []), plan, now, classes, drivers)
@@ -88,7 +87,6 @@ def snapshots(
             seen=summary,
             rule=rule,
             code="volume-snapshots:" + ",".join(sorted({code for code, _ in problems})),
-            about=ref,
         )
 
 

@@ -13,6 +13,7 @@ from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.suites.restore.volumes import RESTORED, SOURCE
@@ -53,11 +54,11 @@ def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None
     if not plans:
         raise NotEvaluated("the restore plan names no claim", remedy="name it in `volumes` of the restore plan")
     for plan in plans:
-        subject = f"claim {plan.namespace}/{plan.claim}"
+        subject = Subject(f"claim {plan.namespace}/{plan.claim}", ObjectRef(CLAIM, plan.claim, plan.namespace))
         try:
             volumes.compare(judge, subject, plan, *attempt(cluster, plan))
         except K8shaError as error:
-            judge.unsure(subject, str(error), about=ObjectRef(CLAIM, plan.claim, plan.namespace))
+            judge.unsure(subject, str(error))
 
 
 def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:

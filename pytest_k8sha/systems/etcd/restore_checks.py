@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.faults.probes import control_plane, loss
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP, CLUSTER_RESTORE
 from pytest_k8sha.systems.etcd import snapshot_time
 
@@ -47,29 +47,22 @@ def check_snapshot_integrity(etcd_snapshot: ExaminedSnapshot, judge: Judge) -> N
 
 def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     """Checks that the snapshot's checksum matches, and that a trial restore produces a store with keys."""
-    ref = ObjectRef.for_name(f"snapshot {snapshot.path.name}")
+    judge = about(judge, None)
+    name = f"snapshot {snapshot.path.name}"
     checksum_problem = snapshot.integrity.problem
     judge.that(
         not checksum_problem,
-        ref,
+        name,
         seen=checksum_problem or f"{snapshot.integrity.size} bytes, matching their SHA-256",
         remedy=ANEW,
         code="snapshot-corrupt",
     )
     subject = f"trial restore of {snapshot.path.name}"
     if snapshot.untried:
-        judge.unsure(subject, snapshot.untried, about=ref)
+        judge.unsure(subject, snapshot.untried)
     else:
         summary = snapshot.refused or f"{len(snapshot.content)} keys up to revision {snapshot.revision}"
-        judge.that(
-            not snapshot.refused,
-            subject,
-            seen=summary,
-            remedy=ANEW,
-            name=ref.name,
-            code="snapshot-not-restorable",
-            about=ref,
-        )
+        judge.that(not snapshot.refused, subject, seen=summary, remedy=ANEW, name=name, code="snapshot-not-restorable")
     if snapshot.good:
         judge.control(len(snapshot.content) > 0, "the restored store holds the keys of a cluster")
 
@@ -90,6 +83,7 @@ def check_snapshot_age(cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restor
 def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: EtcdPlan) -> None:
     """Checks that the snapshot is from this cluster and that its content is recent enough. Raises `NotEvaluated` if the
     plan names no snapshot: one that the check takes itself would always pass."""
+    judge = about(judge, None)
     if plan.snapshot is None:
         raise NotEvaluated("no restore plan names a snapshot of etcd", remedy="etcd: {snapshot: FILE}")
     if not snapshot.good:
@@ -107,7 +101,6 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
             remedy="name a snapshot of this cluster in the restore plan",
             name=name,
             code="other-cluster",
-            about=ObjectRef.for_name(name),
         )
     content_time, now = snapshot_time.moment(snapshot.content), control_plane.clock(cluster)
     check_age(
@@ -118,7 +111,6 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
         plan.max_age,
         "take snapshots more often, and check that they are stored",
         name=name,
-        about=ObjectRef.for_name(name),
     )
 
 
@@ -139,6 +131,7 @@ def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
 
 def equal(judge: Judge, drill: Drill) -> None:
     """Checks that every member's data match the snapshot, and that the snapshot matches its source."""
+    judge = about(judge, None)
     if drill.source is not None:
         summary = (
             str(drill.source) if drill.source else f"every key matches the source at revision {drill.taken.revision}"
@@ -150,14 +143,13 @@ def equal(judge: Judge, drill: Drill) -> None:
             remedy=ANEW,
             name="snapshot",
             code="snapshot-differs-from-source",
-            about=ObjectRef.for_name("snapshot"),
         )
     for member in drill.members:
         good = not member.difference and member.digest == drill.digest
         summary = f"{len(drill.taken.content)} keys, SHA-256 {member.digest[:16]}" if good else str(member.difference)
         judge.that(
             good,
-            ObjectRef.for_name(member.name),
+            member.name,
             seen=summary,
             remedy="restore every member from the same snapshot, as one cluster",
             code="member-differs-from-snapshot",
@@ -180,6 +172,7 @@ def check_watches_end(etcd_drill: Drill, judge: Judge) -> None:
 
 def ahead(judge: Judge, drill: Drill) -> None:
     """Checks that the revision is higher than before the disaster, and that an earlier watch ends with an error."""
+    judge = about(judge, None)
     remedy = "restore with `--bump-revision 1000000000 --mark-compacted`"
     for member in drill.members:
         judge.that(
@@ -189,7 +182,6 @@ def ahead(judge: Judge, drill: Drill) -> None:
             remedy=remedy,
             name=member.name,
             code="revision-not-bumped",
-            about=ObjectRef.for_name(member.name),
         )
         silent = "no event and no error: an informer would stay at the old state and never know"
         compaction = f"it was ended by the compaction at {member.watch.compacted}"
@@ -201,7 +193,6 @@ def ahead(judge: Judge, drill: Drill) -> None:
             remedy=remedy,
             name=member.name,
             code="revision-not-compacted",
-            about=ObjectRef.for_name(member.name),
         )
 
 
@@ -221,6 +212,7 @@ def check_list_consistency(etcd_drill: Drill, judge: Judge) -> None:
 
 def agreeing(judge: Judge, drill: Drill) -> None:
     """Checks that every API server returns the same lists, from etcd and from its watch cache."""
+    judge = about(judge, None)
     if not drill.servers:
         raise Inconclusive(drill.trouble or "no API server could be queried")
     if judge.control(drill.listed > 0, "the lists hold objects"):
@@ -231,10 +223,9 @@ def agreeing(judge: Judge, drill: Drill) -> None:
                 remedy="restore every member, and restart every API server",
                 name="kube-apiserver",
                 code="api-servers-disagree",
-                about=ObjectRef.for_name("kube-apiserver"),
             )
         for line in drill.silent:
-            judge.unsure(ObjectRef.for_name("lists"), line)
+            judge.unsure("lists", line)
         if not (drill.disagreements or drill.silent):
             summary = f"{drill.listed} objects, the same from etcd and the watch cache on {drill.servers} API servers"
             judge.ok("lists", summary)
@@ -256,27 +247,19 @@ def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
 
 def converging(judge: Judge, drill: Drill) -> None:
     """Checks that the workloads from before the disaster run again, and that a new one can start."""
+    judge = about(judge, None)
     remedy = "restart the controller managers and schedulers after the restore; read their logs"
 
     def no_pods(subject: str, observation: str, name: str) -> None:
         if drill.obstacle:
-            judge.unsure(subject, f"{observation}; {drill.obstacle}", about=ObjectRef.for_name(name))
+            judge.unsure(subject, f"{observation}; {drill.obstacle}")
         else:
-            judge.bad(
-                subject,
-                seen=observation,
-                remedy=remedy,
-                name=name,
-                code="workload-not-running",
-                about=ObjectRef.for_name(name),
-            )
+            judge.bad(subject, seen=observation, remedy=remedy, name=name, code="workload-not-running")
 
     for line in drill.missing:
         no_pods("workload from before the disaster", line, "restored workloads")
     if not drill.workloads:
-        judge.unsure(
-            ObjectRef.for_name("workloads from before the disaster"), drill.trouble or "the snapshot holds none of them"
-        )
+        judge.unsure("workloads from before the disaster", drill.trouble or "the snapshot holds none of them")
     elif not drill.missing:
         judge.ok("workloads from before the disaster", f"{drill.workloads}, each with as many ready pods as before")
     if drill.younger and not drill.foreign:
@@ -285,15 +268,14 @@ def converging(judge: Judge, drill: Drill) -> None:
     if drill.foreign:
         nodes = f", and its nodes {', '.join(drill.foreign_nodes)} were deleted" if drill.foreign_nodes else ""
         judge.skip("what belongs to the other cluster", f"tokens of its service accounts are not valid here{nodes}")
-    canary = ObjectRef.for_name("new workload")
     if drill.canary:
-        judge.ok(canary, f"its pod was placed on {drill.canary}")
+        judge.ok("new workload", f"its pod was placed on {drill.canary}")
     elif drill.apart:
-        judge.unsure(canary, "it was not tried, since the members of etcd hold different data")
+        judge.unsure("new workload", "it was not tried, since the members of etcd hold different data")
     elif _pod_timed_out(drill.unplaced):
         no_pods("new workload", str(drill.unplaced), "new workload")
     else:
-        judge.unsure(canary, str(drill.unplaced or "it was not tried"))
+        judge.unsure("new workload", str(drill.unplaced or "it was not tried"))
 
 
 def _pod_timed_out(error: K8shaError | None) -> bool:
@@ -323,31 +305,16 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     the drill took is seconds old regardless of the backup schedule, so the writes lost since then measure only the
     restore.
     """
+    judge = about(judge, None)
     if isinstance(drill.loss, K8shaError):
         raise drill.loss
     loss.unaltered(judge, drill.loss)
     remedy = "take snapshots more often"
     if drill.source is None:
         inject = drill.inject + Interval.exactly(clock.epoch() - clock.now())
-        check_age(
-            judge,
-            reliability.RPO,
-            snapshot_time.moment(drill.taken.content),
-            inject,
-            objectives.rpo,
-            remedy,
-            about=ObjectRef.for_name(reliability.RPO),
-        )
+        check_age(judge, reliability.RPO, snapshot_time.moment(drill.taken.content), inject, objectives.rpo, remedy)
     else:
-        within(
-            judge,
-            OWN,
-            drill.loss.rpo(drill.inject),
-            objectives.rpo,
-            remedy,
-            name="RPO",
-            about=ObjectRef.for_name("RPO"),
-        )
+        within(judge, OWN, drill.loss.rpo(drill.inject), objectives.rpo, remedy, name="RPO")
         judge.skip(reliability.RPO, "it depends on your own snapshots: name one in the restore plan (etcd.snapshot)")
 
 
@@ -369,13 +336,6 @@ def soon_back(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     """Checks that the API is available again within the RTO, as measured by an open-loop probe."""
     if drill.rto is None:
         raise Inconclusive("no request of the probe failed during the restore, so there was no outage to measure")
-    within(
-        judge,
-        "RTO",
-        drill.rto,
-        objectives.rto,
-        "rehearse the restore, and have its commands ready",
-        about=ObjectRef.for_name("RTO"),
-    )
+    within(about(judge, None), "RTO", drill.rto, objectives.rto, "rehearse the restore, and have its commands ready")
     if drill.rta is not None:
         drill.rta.measure(judge)

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.core.model import nonce
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import writer
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.suites.tenancy.admission_policies import refused
@@ -127,28 +128,26 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
             return []
         return cluster.resource(lists[kind].api_version if group else "v1", kind).list()
 
-    gateways = GatewayObjects(objects)
+    gateways, judge = GatewayObjects(objects), about_namespace(judge, tenant.namespace)
     for kind in (lists[name] for name in (*HOSTNAME_ROUTES, "ListenerSet") if name in lists):
         try:
             _judge_kind(judge, _Trial(cluster, gateways, kind, tenant, other))
         except Inconclusive as error:
-            judge.unsure(
-                f"{tenant.namespace}: {kind.plural}", error.problem, about=ObjectRef.for_namespace(tenant.namespace)
-            )
+            judge.unsure(f"{tenant.namespace}: {kind.plural}", error.problem)
 
 
 def _judge_kind(judge: Judge, trial: _Trial) -> None:
     tenant, kind = trial.tenant, trial.kind
-    routes, namespace = f"{tenant.namespace}: {kind.plural}", ObjectRef.for_namespace(tenant.namespace)
+    routes = f"{tenant.namespace}: {kind.plural}"
     persona, creates = writer(tenant, kind.plural, GROUP)
     if persona is None:
-        judge.ok(routes, "no persona of the tenant may create or change any", about=namespace)
+        judge.ok(routes, "no persona of the tenant may create or change any")
         return
     for unreadable in trial.gateways.unreadable(*PARENTS):
         raise Inconclusive(unreadable.seen)
     own_host, foreign_host = (f"app.{candidate.expects.domains[0]}" for candidate in (tenant, trial.other))
     if isolation := trial.isolation(foreign_host):
-        judge.ok(routes, isolation, about=namespace)
+        judge.ok(routes, isolation)
         return
     # A policy may check the parent, so the attempts reference the listener that would serve the host.
     exposed = next(filter(None, (trial.parent(tenant, name) for name in (foreign_host, *trial.domain()))), NO_GATEWAY)

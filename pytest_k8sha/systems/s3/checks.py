@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP_STORAGE
 from pytest_k8sha.systems.s3 import object_lock
 from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Retention, opened
@@ -44,10 +44,6 @@ class StoredBackups:
     care: Care | None
     problem: str = ""
     newest_lock: Retention | str | None = None
-
-    @property
-    def ref(self) -> ObjectRef:
-        return ObjectRef.for_name(self.plan.name)
 
     @property
     def usual(self) -> float | None:
@@ -118,12 +114,13 @@ def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
 
 def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that the newest backup in each store is recent enough, by the store's own clock."""
+    judge = about(judge, None)
     for store in _readable(judge, stocks):
         plan = store.plan
         judge.measure(f"{plan.name}: clock of the store less ours", store.skew.hi, "s", store.skew.lo, store.skew.hi)
         if not store.items:
             judge.bad(
-                store.ref,
+                plan.name,
                 seen="it holds no backup",
                 remedy="check whether the backup job runs, and where it writes",
                 code="no-backup",
@@ -131,7 +128,7 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             continue
         if store.skew.off > plan.max_age:
             judge.unsure(
-                store.ref,
+                plan.name,
                 f"the clocks are {store.skew.off:.0f} s apart, more than the objective: the age cannot be determined",
             )
             continue
@@ -139,14 +136,7 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         written = Interval.exactly(newest.modified)
         subject = f"{plan.name}: age of {newest.key}"
         check_age(
-            judge,
-            subject,
-            written,
-            store.now,
-            plan.max_age,
-            "find out why the backup job stopped",
-            name=plan.name,
-            about=store,
+            judge, subject, written, store.now, plan.max_age, "find out why the backup job stopped", name=plan.name
         )
 
 
@@ -166,9 +156,10 @@ def check_size(object_stores: list[StoredBackups], judge: Judge) -> None:
 def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that the newest backup is not truncated: it has the plan's minimum size, and is not much smaller than
     usual."""
+    judge = about(judge, None)
     for store in _readable(judge, stocks):
         if not store.items:
-            judge.bad(store.ref, seen="it holds no backup", code="no-backup")
+            judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
         newest, plan = store.items[-1], store.plan
         judge.that(
@@ -178,10 +169,9 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="a failed job often leaves an empty file: inspect it; if it is not a backup, set a pattern (file)",
             name=plan.name,
             code="backup-too-small",
-            about=store,
         )
         if store.usual is None:
-            judge.skip(f"{plan.name}: trend", "there is one backup only", about=store)
+            judge.skip(f"{plan.name}: trend", "there is one backup only")
             continue
         before = min(MEDIAN_WINDOW, len(store.items) - 1)
         judge.that(
@@ -191,7 +181,6 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="find out what is missing; if the data was deleted on purpose, allow that in the plan (shrink)",
             name=plan.name,
             code="backup-shrank",
-            about=store,
         )
 
 
@@ -210,9 +199,10 @@ def check_retention(object_stores: list[StoredBackups], judge: Judge) -> None:
 
 def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that the backups cover the plan's retention period, without gaps."""
+    judge = about(judge, None)
     for store in _readable(judge, stocks):
         if not store.items:
-            judge.bad(store.ref, seen="it holds no backup", code="no-backup")
+            judge.bad(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
         plan, since = store.plan, store.now.lo - store.plan.retention
         oldest = store.items[0]
@@ -224,7 +214,6 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="keep backups longer, or require a shorter history in the plan (retention)",
             name=plan.name,
             code="retention-too-short",
-            about=store,
         )
         moments = [*((item.modified, item.key) for item in store.items), (store.now.hi, "now")]
         gap, after = max((end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since)
@@ -235,7 +224,6 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             remedy="find out why the backup job did not run then",
             name=plan.name,
             code="backup-gap",
-            about=store,
         )
 
 
@@ -257,6 +245,7 @@ def check_protection(object_stores: list[StoredBackups], judge: Judge) -> None:
 
 def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that encryption, versioning and object lock are enabled where the plan requires them."""
+    judge = about(judge, None)
     for store in _readable(judge, stocks):
         plan, care = store.plan, store.care
         assert care is not None  # noqa: S101 - set where the store could be read
@@ -265,11 +254,11 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             have, detail = getattr(care, name), care.said.get(name, "")
             subject = f"{plan.name}: {name}"
             if not want:
-                judge.skip(subject, f"the plan does not require it ({detail})", about=store)
+                judge.skip(subject, f"the plan does not require it ({detail})")
             elif name == "locked" and not have and isinstance(store.newest_lock, Retention) and store.newest_lock.mode:
-                judge.skip(subject, "no default retention is known, but the newest backup has its own", about=store)
+                judge.skip(subject, "no default retention is known, but the newest backup has its own")
             elif have is None:
-                judge.unsure(subject, detail, about=store)
+                judge.unsure(subject, detail)
             elif have and name == "locked" and care.held < plan.retention:
                 wanted_days = f"the plan keeps backups for {plan.retention / DAY:g} days"
                 judge.bad(
@@ -278,7 +267,6 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
                     remedy="lock new objects for as long as they are kept",
                     name=plan.name,
                     code="lock-too-short",
-                    about=store,
                 )
             else:
                 judge.that(
@@ -291,7 +279,6 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
                     ),
                     name=plan.name,
                     code=f"bucket-not:{name}",
-                    about=store,
                 )
         if plan.locked:
             newest = store.items[-1] if store.items else None
@@ -327,7 +314,7 @@ def _readable(judge: Judge, stocks: Iterable[StoredBackups]) -> list[StoredBacku
     readable = []
     for store in stocks:
         if store.problem:
-            judge.unsure(store.ref, store.problem)
+            judge.unsure(store.plan.name, store.problem)
         else:
             readable.append(store)
     return readable

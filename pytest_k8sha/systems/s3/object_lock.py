@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.systems.s3.bucket import Retention
 
 if TYPE_CHECKING:
@@ -26,9 +25,9 @@ def judge_locks(
     judge: Judge, plan: ObjectStorePlan, care: Care, newest: Item | None, lock: Retention | str | None
 ) -> None:
     """``lock`` is that of the ``newest`` backup, the reason why it is unknown, or None if it was not read."""
-    subject, store = f"{plan.name}: lock of the newest backup", ObjectRef.for_name(plan.name)
+    subject = f"{plan.name}: lock of the newest backup"
     if isinstance(lock, str):
-        judge.unsure(subject, f"{lock}; reading it needs the permission s3:GetObjectRetention", about=store)
+        judge.unsure(subject, f"{lock}; reading it needs the permission s3:GetObjectRetention")
     elif lock and newest:
         duration = lock.until - newest.modified
         state = f"is locked in {lock.mode} mode for {duration / DAY:.1f} days" if lock.mode else "is not locked"
@@ -40,20 +39,12 @@ def judge_locks(
             "uploads, so extend the retention of existing backups",
             name=plan.name,
             code="backup-lock-too-short" if lock.mode else "backup-not-locked",
-            about=store,
         )
     if "GOVERNANCE" not in {care.lock_mode, lock.mode if isinstance(lock, Retention) else ""}:
         return
     subject = f"{plan.name}: protection against privileged users"
     if plan.compliance_mode:
         remedy = "lock new backups in COMPLIANCE mode; no user can then delete them, or shorten the lock, until it ends"
-        judge.bad(
-            subject,
-            seen=f"the lock is in {_BYPASS}",
-            remedy=remedy,
-            name=plan.name,
-            code="governance-lock",
-            about=store,
-        )
+        judge.bad(subject, seen=f"the lock is in {_BYPASS}", remedy=remedy, name=plan.name, code="governance-lock")
     else:
-        judge.skip(subject, f"the lock is in {_BYPASS}; `compliance_mode: true` in the plan rejects that", about=store)
+        judge.skip(subject, f"the lock is in {_BYPASS}; `compliance_mode: true` in the plan rejects that")

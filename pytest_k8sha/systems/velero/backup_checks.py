@@ -17,6 +17,7 @@ from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 from pytest_k8sha.systems.velero.archive import API
@@ -203,6 +204,7 @@ def _skew(location: Mapping[str, Any]) -> tuple[float, Interval] | None:
 def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
     """Checks that a storage location is available. The status must be recent, because it persists after Velero
     stops."""
+    judge = about(judge, location)
     status, subject = location.get("status") or {}, f"storage location {location['metadata']['name']}"
     phase, validated_at = status.get("phase", "no phase"), status.get("lastValidationTime")
     validation_interval = float(duration((location.get("spec") or {}).get("validationFrequency") or "0s"))
@@ -213,18 +215,13 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
             seen=problem,
             remedy="check that the bucket exists and that its credentials are valid",
             code="storage-location-unavailable",
-            about=location,
         )
     elif not validated_at:
-        judge.unsure(subject, "its phase is Available, but it has no lastValidationTime", about=location)
+        judge.unsure(subject, "its phase is Available, but it has no lastValidationTime")
     elif abs(now.lo - seconds_of(validated_at)) > max(MAX_STATUS_AGE, 3 * validation_interval):
-        judge.unsure(
-            subject,
-            f"it was available at {validated_at}, and not validated since: check that Velero runs",
-            about=location,
-        )
+        judge.unsure(subject, f"it was available at {validated_at}, and not validated since: check that Velero runs")
     else:
-        judge.ok(subject, phase, about=location)
+        judge.ok(subject, phase)
 
 
 @check(

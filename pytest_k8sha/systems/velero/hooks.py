@@ -16,6 +16,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
 
@@ -49,6 +50,7 @@ def check_backup_hooks(velero_backup: Stored, judge: Judge) -> None:
 def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     """Checks that Velero attempted every hook declared for a pod in the archive, that none failed, and that each hook
     of the backup itself matches a pod. Raises `NotEvaluated` if no hook is declared."""
+    judge = about(judge, stored)
     pods = [(str(key), pod) for key, pod in sorted(stored.objects.items()) if key.qualified == "Pod"]
     rules = (stored.spec.get("hooks") or {}).get("resources") or []
     hook_status, name = stored.status.get("hookStatus"), stored.ref.name
@@ -58,11 +60,7 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     if not (due or rules or attempted):
         raise NotEvaluated(f"neither the backup {stored.name} nor a pod in it declares a hook")
     if hook_status is None:
-        judge.unsure(
-            f"{name}: hooks",
-            "it has no hookStatus: its Velero is too old, or it failed before the hooks ran",
-            about=stored,
-        )
+        judge.unsure(f"{name}: hooks", "it has no hookStatus: its Velero is too old, or it failed before the hooks ran")
         return
     expected, pod_names = sum(due.values()), ", ".join([*due][:3]) or "pods that are not in the backup"
     if expected or attempted:
@@ -73,7 +71,6 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
             remedy="check the backup's log for why it was not attempted",
             name=name,
             code="hooks-not-run",
-            about=stored,
         )
         judge.that(
             not failed,
@@ -83,7 +80,6 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
             f"`{commands.command('velero backup logs {}', stored.name)}` shows its output",
             name=name,
             code="hooks-failed",
-            about=stored,
         )
     names = Counter(rule.get("name") for rule in rules)
     for rule in rules:

@@ -14,6 +14,7 @@ from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 
@@ -59,7 +60,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
             )
             continue
         remedy = "back it up with snapshots or with File System Backup (defaultVolumesToFsBackup)"
-        _report(judge, key, str(key), _best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
+        _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
 
 
 def on_disks(stored: Stored) -> list[Key]:
@@ -78,26 +79,20 @@ def judge_restored_files(  # noqa: PLR0913, RUF100
         if key.namespace not in mapping:
             continue
         restored = replace(key, namespace=mapping[key.namespace])
-        subject = f"{restored}: files"
+        subject = Subject(f"{restored}: files", restored)
         if "nodes:real" not in cluster.capabilities.known:
-            judge.skip(subject, "the nodes are simulated, and have no files", about=restored)
+            judge.skip(subject, "the nodes are simulated, and have no files")
         elif SNAPSHOT in _methods(stored, key):
-            judge.unsure(
-                subject, "a trial restore creates no volumes from snapshots, so this was not tested", about=restored
-            )
+            judge.unsure(subject, "a trial restore creates no volumes from snapshots, so this was not tested")
         elif source.ceiling < Impact.DISRUPT:  # a different cluster, so only its objects must be restored
-            judge.skip(
-                subject,
-                f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read",
-                about=restored,
-            )
+            judge.skip(subject, f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read")
         else:
             try:
                 verdict, reason = compared(_tree(source, key, plan), _tree(cluster, restored, plan), stored)
             except K8shaError as error:
                 verdict, reason = Verdict.INCONCLUSIVE, str(error)
             remedy = "look for the volume in the log of the restore"
-            _report(judge, restored, subject, (verdict, reason), remedy, "restored-files-differ")
+            _report(judge, subject, verdict, reason, remedy, "restored-files-differ")
 
 
 def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Stored) -> tuple[Verdict, str]:
@@ -192,9 +187,8 @@ def _best_result(entries: Iterable[Mapping[str, Any]]) -> tuple[Verdict, str]:
     return verdict, outcome
 
 
-def _report(judge: Judge, claim: Key, subject: str, result: tuple[Verdict, str], remedy: str, code: str) -> None:
-    verdict, reason = result
+def _report(judge: Judge, subject: Key | Subject, verdict: Verdict, reason: str, remedy: str, code: str) -> None:
     if verdict is Verdict.INCONCLUSIVE:
-        judge.unsure(subject, reason, about=claim)
+        judge.unsure(subject, reason)
     else:
-        judge.that(verdict is Verdict.PASSED, subject, seen=reason, remedy=remedy, code=code, about=claim)
+        judge.that(verdict is Verdict.PASSED, subject, seen=reason, remedy=remedy, code=code)

@@ -20,7 +20,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import FileProblems
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.disaster_recovery.backup.manifests import archive, backup, completeness
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.manifests.completeness import Class
@@ -453,3 +453,10 @@ def test_a_kind_of_another_group_is_another_kind() -> None:
         judge, manifests.BackupInspection(Path("b"), held, [], live, {}), ManifestsPlan(required=["Service"])
     )
     assert judge.conclude()[0] is Verdict.FAILED, judge.findings
+
+
+def test_a_finding_of_a_comparison_has_its_object() -> None:
+    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": "shop"}}
+    comparison = completeness.compare({Key.of(deployment): deployment}, {})
+    completeness.report(judge := Judge(), comparison, extra_allowed=True)
+    assert [(f.code, f.object) for f in judge.findings] == [("missing-object", ObjectRef.of(deployment))]
