@@ -10,6 +10,7 @@ from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTR
 from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, scope_of, unmet
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, is_divided, named_clusters
@@ -62,12 +63,9 @@ def _binding(binding: Object, _: Scope) -> Iterator[Problem]:
 
 def _tolerates_forever(policy: Object, taint: Object) -> bool:
     """The first toleration that matches a NoExecute taint decides."""
+    cluster = {"spec": {"taints": [{**taint, "effect": "NoExecute"}]}}
     for toleration in value_at(policy, "spec.placement.clusterTolerations") or []:
-        if (
-            toleration.get("effect") in {None, "", "NoExecute"}
-            and toleration.get("key") in {None, "", taint["key"]}
-            and (toleration.get("operator") == "Exists" or toleration.get("value", "") == taint.get("value", ""))
-        ):
+        if admits(cluster, [toleration]):
             return toleration.get("tolerationSeconds") is None
     return False
 
