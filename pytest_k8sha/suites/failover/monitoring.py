@@ -13,6 +13,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.monitoring import cluster_loss
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -208,11 +209,12 @@ def _judge_loaded(
     keys = {(rule.group, rule.name) for rule in loaded}
     for source in dict.fromkeys(rule.source for rule in declared):
         names = [rule.name for rule in declared if rule.source == source and (rule.group, rule.name) not in keys]
+        subject = Subject(source + suffix, source)
         if not names:
-            judge.ok(source + suffix, "its rules are loaded")
+            judge.ok(subject, "its rules are loaded")
         elif skip_reason:
-            judge.skip(source + suffix, skip_reason)
+            judge.skip(subject, skip_reason)
         else:
             problem = f"no server has loaded {', '.join(names[:5])}{' and others' if names[5:] else ''}"
             remedy = "run k8sha lint on it, and check that a server selects it"
-            judge.bad(source + suffix, seen=problem, remedy=remedy, code="rule-not-loaded")
+            judge.bad(subject, seen=problem, remedy=remedy, code="rule-not-loaded")
