@@ -255,6 +255,7 @@ MODULES = {
     "kubectl.sources": "clusters.verbs.sources",
     "kubectl.verbs": "clusters.verbs.verbs",
     "kubectl.wait": "clusters.verbs.wait",
+    "rules.lint.tenants.objects": "_compat.lint_tables",
     "lint_engine.tree": "core.yaml_io.tree",
     "plugin.body": "plugin.failure_text",
     "plugin.cases": "plugin.item_state",

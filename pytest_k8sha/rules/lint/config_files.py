@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.engine.documents import UNREADABLE
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, moved, source_of
 
 if TYPE_CHECKING:
@@ -24,14 +25,16 @@ _TEMPLATE = re.compile(r"[:-] +\{\{")
 
 @dataclass(frozen=True)
 class ConfigFormat:
-    """A YAML file of a system that is not a Kubernetes object."""
+    """A YAML file of a system that is not a Kubernetes object. `lint_rule` sets ``mistakes``."""
 
     recognizes: Callable[[str], bool]
     """Whether a text has this format. It gets every key of every ConfigMap, so it must be fast."""
-    mistakes: Callable[[FieldPath, Scope], Iterable[Finding]]
+    mistakes: Callable[[FieldPath, Scope], Iterable[Finding]] = field(default_factory=lambda: lambda *_: ())
     """Gets the location whose ``obj`` is the parsed file. Its fields may have any type."""
-    invalid: Rule
+    invalid: Rule = UNREADABLE
     """The rule for a file that the system cannot read."""
+    name: str = "a YAML file"
+    """What the rule reference calls such a file."""
 
 
 CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("ConfigFormat", ConfigFormat)

@@ -9,21 +9,16 @@ from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.declarations import ObjectRules, combined
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.objects import Object
-
-    ObjectRule = Callable[[Object, Scope], Iterable[Finding]]
-    ObjectRules = Mapping[tuple[str, str], Sequence[ObjectRule]]
-    """Rules by the API group and kind of their objects."""
-
-PAGE = "docs/virtual-clusters.md#what-does-the-linter-find"
 
 NOT_CONFINED = Rule(
     "LNT-091",
@@ -31,7 +26,6 @@ NOT_CONFINED = Rule(
     "A guest cluster that is not isolated from its host or from other guests",
     "The guest's administrator can read or change what belongs to the host or to another guest.",
     "give the guest its own data and credentials, and limit what it creates on the host",
-    page=PAGE,
 )
 UNUSABLE = Rule(
     "LNT-095",
@@ -39,7 +33,6 @@ UNUSABLE = Rule(
     "A guest cluster that its controller rejects or cannot start",
     "A webhook rejects the object, or it never becomes ready.",
     "correct the field",
-    page=PAGE,
 )
 FRAGILE = Rule(
     "LNT-096",
@@ -47,7 +40,6 @@ FRAGILE = Rule(
     "A guest cluster that is not redundant, or is not repaired",
     "The loss of one pod or machine stops the guest's API, or the lost machine is not replaced.",
     "run several replicas, and let the controller replace them",
-    page=PAGE,
 )
 
 
@@ -66,20 +58,10 @@ def overlapping_ranges(location: FieldPath, pods: Iterable[str], services: Seque
                 yield UNUSABLE.failed("ranges-overlap", location, message, remedy)
 
 
-def for_linter(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:
-    """Returns the rules of the tables as `LintRules.objects`."""
-
-    def rule_for(kind: tuple[str, str]) -> ObjectRule:
-        rules = [rule for table in tables for rule in table.get(kind, ())]
-        return lambda obj, scope: (mistake for rule in rules for mistake in rule(obj, scope))
-
-    return {kind: rule_for(kind) for table in tables for kind in table}
-
-
 def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
     """Applies the rules to the objects of a cluster, in the API version that it prefers. Raises `NotEvaluated` if there
     is none."""
-    scope, rules = Scope(cluster.snapshot.of_kind), for_linter(*tables)
+    scope, rules = Scope(cluster.snapshot.of_kind), combined(*tables)
     objects = [(obj, rule) for kind, rule in rules.items() for obj in scope.objects(*kind)]
     if not objects:
         raise NotEvaluated(f"there is no {' and no '.join(kind for _, kind in rules)}")

@@ -18,73 +18,68 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.rules.lint.declarations import ObjectRule
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object
 
-    ObjectRule = Callable[[Object, Scope], Iterable[Finding]]
 
-
-def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
-    return Rule(id_, severity, title, why, remedy, page="docs/network-addons.md#what-does-the-linter-find")
-
-
-REJECTED = _rule(
+REJECTED = Rule(
     "LNT-045",
     "error",
     "A setting that the network add-on rejects",
     "The agents do not start, or the object is not accepted. Running agents fail only at their next restart.",
     "correct the setting",
 )
-NO_EFFECT = _rule(
+NO_EFFECT = Rule(
     "LNT-046",
     "warning",
     "A setting of the network add-on that has no effect",
     "The add-on starts without an error, and runs with its defaults.",
     "use the setting that the add-on reads",
 )
-NEVER_READY = _rule(
+NEVER_READY = Rule(
     "LNT-047",
     "error",
     "A pod of the network add-on that cannot become ready",
     "Nodes without a ready network add-on run no pods.",
     "correct the pod template",
 )
-NOT_REDUNDANT = _rule(
+NOT_REDUNDANT = Rule(
     "LNT-048",
     "warning",
     "A component of the network add-on that does not tolerate a loss or an update",
     "While it is down, new nodes, pods or policies wait for it.",
     "run several replicas, and let an update replace one at a time",
 )
-BAD_POOL = _rule(
+BAD_POOL = Rule(
     "LNT-049",
     "error",
     "An address pool that cannot be used",
     "New pods get no address, or one that is already in use.",
     "correct the pool",
 )
-NO_ROUTES = _rule(
+NO_ROUTES = Rule(
     "LNT-050",
     "error",
     "A routing configuration that distributes no routes",
     "Pods on different nodes cannot reach each other, or Services cannot be reached from outside.",
     "correct the peers or the encapsulation",
 )
-INVALID_POLICY = _rule(
+INVALID_POLICY = Rule(
     "LNT-051",
     "error",
     "A policy that the network add-on rejects",
     "The add-on ignores the whole policy, although the API server may accept it.",
     "correct the rule",
 )
-UNUSED_POLICY = _rule(
+UNUSED_POLICY = Rule(
     "LNT-052",
     "warning",
     "A policy of the network add-on, or a part of one, that matches nothing",
     "The pods that it was written for are not protected, or not allowed.",
     "correct the selector",
 )
-NOT_SHARED = _rule(
+NOT_SHARED = Rule(
     "LNT-053",
     "error",
     "A cluster or a Service that cannot take part in a mesh of clusters",

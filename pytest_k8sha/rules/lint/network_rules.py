@@ -12,63 +12,30 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.address_ranges import AddressRange
-    from pytest_k8sha.rules.lint.engine.finding import Severity
 
 
-def _rule(id_: str, severity: Severity, title: str, why: str, remedy: str) -> Rule:
-    return Rule(id_, severity, title, why, remedy, page="docs/load-balancers.md#what-does-the-linter-find")
-
-
-RANGES = _rule(
+RANGES = Rule(
     "LNT-055",
     "error",
     "Address ranges that are invalid or overlap",
     "Packets for an address in both ranges reach only one of its owners.",
     "use separate ranges",
 )
-CONTROL_PLANE = _rule(
-    "LNT-056",
-    "warning",
-    "A control plane configuration that does not do what it says",
-    "The mistake shows only when a member is lost, or when the audit log is needed.",
-    "correct the setting",
-)
-SYNTAX = _rule(
+SYNTAX = Rule(
     "LNT-057",
     "error",
     "A load balancer configuration that its program rejects or ignores",
     "The program does not start, or starts without that part.",
     "correct the line",
 )
-BACKENDS = _rule(
-    "LNT-058",
-    "warning",
-    "A load balancer that cannot tell healthy servers from failed ones",
-    "A share of all requests fails for as long as one server is down.",
-    "list every server, and check /readyz",
-)
-VIRTUAL_ADDRESS = _rule(
-    "LNT-059",
-    "warning",
-    "A virtual address that does not move, or that has two holders",
-    "Clients keep connecting to a host whose proxy is dead.",
-    "track the proxy, and configure all hosts alike",
-)
-PASSWORD = _rule(
+PASSWORD = Rule(
     "LNT-060",
     "warning",
     "A load balancer password that protects less than it seems to",
     "Any user on the network can read the state of the servers, or change it.",
     "use a random password, and listen on a management address",
 )
-DNS_RECORD = _rule(
-    "LNT-061",
-    "error",
-    "A DNS record that is not published as intended",
-    "The name leads to only one cluster, or keeps leading to a lost one.",
-    "give each cluster a set identifier, a routing policy and a health check",
-)
-POOL = _rule(
+POOL = Rule(
     "LNT-062",
     "error",
     "A load balancer address that cannot be assigned or reached",

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import api_versions, kinds, resource_fields, secret_values, skipped, unrendered
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.shapes import Shape
     from pytest_k8sha.rules.lint.files import Text
 
-PAGE = "docs/lint.md"
 
 UNREADABLE = Rule(
     "LNT-001",
@@ -34,7 +34,6 @@ UNREADABLE = Rule(
     "It does not exist, is not YAML, or is a template that has not been rendered. Nothing in it was checked; the exit "
     "code is 2.",
     "correct the file, render it, or exclude it",
-    page=PAGE,
 )
 REFUSED = Rule(
     "LNT-002",
@@ -43,7 +42,6 @@ REFUSED = Rule(
     "A required field is missing, or a value has the wrong type.",
     "correct the field",
     fix="adds or removes the quotes around a number, and puts a single word in a list",
-    page=PAGE,
 )
 UNKNOWN = Rule(
     "LNT-003",
@@ -51,7 +49,6 @@ UNKNOWN = Rule(
     "A field that the kind does not have",
     "kubectl rejects it, and other clients silently drop it: a misspelt readinessProbe has no effect.",
     "spell the field as the API does",
-    page=PAGE,
 )
 REMOVED = Rule(
     "LNT-004",
@@ -59,9 +56,7 @@ REMOVED = Rule(
     "An apiVersion or kind that Kubernetes does not serve",
     "The version was removed, or the apiVersion or kind is misspelt. The API server has no match for the kind.",
     "write the apiVersion and kind that are served",
-    page=PAGE,
 )
-RULES = (UNREADABLE, REFUSED, UNKNOWN, REMOVED)
 
 SPECIFIED = {
     **dict.fromkeys(["Deployment", "StatefulSet", "DaemonSet"], ("spec", "spec.template.spec")),
@@ -162,6 +157,7 @@ class Document:
 _QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
 
 
+@lint_rule(UNREADABLE, REFUSED, UNKNOWN, REMOVED, files="every manifest")
 def read(text: Text) -> Document:
     """Reads the objects of a text. A file that was found in a folder and has no manifest belongs to another program."""
     result = Document()

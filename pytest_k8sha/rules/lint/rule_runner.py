@@ -11,7 +11,9 @@ from pytest_k8sha.rules.lint.config_files import lint_config_map
 from pytest_k8sha.rules.lint.containers import backups, container_spec, health_checks, kubectl, scripts, servers
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
-from pytest_k8sha.rules.lint.tenants.objects import TENANT_RULES
+from pytest_k8sha.rules.lint.mistakes import IGNORED
+from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
+from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -20,17 +22,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Pod
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
-    from pytest_k8sha.rules.lint.system_rules import LintRules
     from pytest_k8sha.rules.workloads.objects import Object
 
-CONTAINER_RULES = (
-    *scripts.RULES,
-    backups.backup_jobs,
-    *kubectl.RULES,
-    *servers.RULES,
-    *health_checks.RULES,
-    *container_spec.RULES,
+BUILT_IN = LintRules.of(
+    scripts, backups, kubectl, servers, health_checks, container_spec, limits, peers, roles, definitions
 )
+CONTAINER_RULES = BUILT_IN.containers
 
 
 @dataclass(frozen=True)
@@ -52,7 +49,8 @@ class Outcome:
 
 
 def mistakes_of(pod: Pod) -> Iterator[Finding]:
-    return (mistake for container in pod.containers for rule in CONTAINER_RULES for mistake in rule(container))
+    rules = (*CONTAINER_RULES, *catalogue().containers)
+    return (mistake for container in pod.containers for rule in rules for mistake in rule(container))
 
 
 def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
@@ -68,15 +66,15 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
             for script in container.scripts:
                 if not script.commands and script.text.strip():
                     reason = f"the linter cannot parse the shell script of its {script.role}"
-                    outcome.unknown.append(("LNT-006", _subject(manifest, container.name), reason))
-    for entry in (TENANT_RULES, *inputs.rules):
+                    outcome.unknown.append((scripts.MISSING_PROGRAM.id, _subject(manifest, container.name), reason))
+    for entry in (BUILT_IN, *inputs.rules):
         for (group, kind), rule in entry.objects.items():
             for obj in scope.objects(group, kind):
                 manifest = manifests[id(obj)]
                 try:
                     mistakes += rule(obj, scope)
                 except (AttributeError, LookupError, TypeError, ValueError):  # no schema validates custom resources
-                    outcome.unknown.append(("LNT-014", _subject(manifest), "a field has an unexpected type"))
+                    outcome.unknown.append((IGNORED.id, _subject(manifest), "a field has an unexpected type"))
                 if "." in group and not class_of(obj["apiVersion"], kind):  # a custom resource
                     outcome.checked.append(manifest)
     for config_map in scope.objects("", "ConfigMap"):

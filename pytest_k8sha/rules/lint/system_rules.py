@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint, systems
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, Declaration, Source, by_kind, combined, declared_in
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.registry import System
@@ -71,7 +73,7 @@ class Dump:
 
 @dataclass(frozen=True, kw_only=True)
 class LintRules:
-    """What a system adds to ``k8sha lint``."""
+    """The rules and images that a system adds to ``k8sha lint``. Create it with `of`."""
 
     programs: tuple[str, ...] = ()
     """Its programs, which the well-known images of other systems do not have."""
@@ -81,6 +83,28 @@ class LintRules:
     dumps: tuple[Dump, ...] = ()
     objects: Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding]]] = field(default_factory=dict)
     """Rules by the API group and kind of their objects. The fields of a custom resource may have any type."""
+    declarations: Sequence[Declaration] = field(default=(), compare=False)
+
+    @staticmethod
+    def of(*sources: Source, images: Sequence[Image] = (), **fields: Any) -> LintRules:
+        """Collects the functions that `lint_rule` declares in modules, such as ``__name__``. ``images`` must have each
+        repository that they name."""
+        declared = declared_in(*sources)
+        described = {*ALL_IMAGES, *(name for image in images for name in image.repositories)}
+        if missing := {name for declaration in declared for name in declaration.images} - described:
+            raise UsageError("a lint rule names a repository that no Image describes", value=min(missing))
+
+        def with_rules(image: Image) -> Image:
+            rules = (d.function for d in declared if not set(d.images).isdisjoint(image.repositories))
+            return replace(image, rules=(*image.rules, *rules))
+
+        objects = combined(by_kind(*sources))
+        return LintRules(images=tuple(map(with_rules, images)), objects=objects, declarations=declared, **fields)
+
+    @property
+    def containers(self) -> list[Callable[[Container], Iterable[Finding]]]:
+        """The rules for all containers."""
+        return [declaration.function for declaration in self.declarations if declaration.images == ALL_IMAGES]
 
 
 LINT_RULES: ExtensionPoint[LintRules] = ExtensionPoint("LintRules", LintRules)
@@ -126,6 +150,7 @@ class Catalogue:
     uploads: frozenset[str]
     images: Mapping[str, Image]
     dumps: Mapping[str, Dump]
+    containers: Sequence[Callable[[Container], Iterable[Finding]]] = ()
 
 
 @cache
@@ -136,6 +161,7 @@ def catalogue() -> Catalogue:
         frozenset(program for entry in entries for program in entry.uploads),
         {name: image for entry in entries for image in entry.images for name in image.repositories},
         {program: dump for entry in entries for dump in entry.dumps for program in dump.programs},
+        [rule for entry in entries for rule in entry.containers],
     )
 
 

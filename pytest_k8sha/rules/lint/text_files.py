@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any
 
@@ -49,8 +49,9 @@ class TextFormat:
     names: re.Pattern[str]
     content: re.Pattern[str]
     """Finds a line that only this format has. It searches every key of every ConfigMap, so it must be fast."""
-    mistakes: Callable[[Sequence[TextFile]], Iterable[Finding]]
-    """Gets all files of the format at once, without templates, so that it can compare those of several hosts."""
+    mistakes: Callable[[Sequence[TextFile]], Iterable[Finding]] = field(default_factory=lambda: lambda *_: ())
+    """Gets all files of the format at once, without templates, so that it can compare those of several hosts.
+    `lint_rule` sets it."""
     section: re.Pattern[str] = re.compile(r"(?m)^[ \t]*[^\s#]")
     """Finds the start of a section. A file without one, as after a failed export, is not checked."""
     preprocessed: re.Pattern[str] | None = None

@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -34,6 +35,7 @@ def _has_value(node: object) -> bool:
     return any(map(_has_value, node.values())) if isinstance(node, dict) else bool(node)
 
 
+@lint_rule(NOT_PLACED, REJECTED, kinds=[(GROUP, "ApplicationSet")])
 def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
     spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     generators = spec.get("generators") or []
@@ -92,5 +94,5 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
                 )
 
 
-RULES = {(GROUP, "ApplicationSet"): application_set}
-LINT_RULES = [LintRules(objects=RULES)]
+LINT_RULES = [LintRules.of(__name__)]
+RULES = LINT_RULES[0].objects

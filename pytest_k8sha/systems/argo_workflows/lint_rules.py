@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.argo_workflows import GROUP, KINDS
-from pytest_k8sha.systems.argo_workflows.references import broken_references
-from pytest_k8sha.systems.argo_workflows.scripts import script_mistakes
+from pytest_k8sha.systems.argo_workflows.references import CANNOT_START, broken_references
+from pytest_k8sha.systems.argo_workflows.scripts import CANNOT_FAIL, INEFFECTIVE, script_mistakes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -15,8 +16,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
 
 
+@lint_rule(CANNOT_START, CANNOT_FAIL, INEFFECTIVE, kinds=[(GROUP, kind) for kind in KINDS])
 def mistakes(obj: Object, scope: Scope) -> list[Finding]:
     return [*broken_references(obj, scope), *script_mistakes(obj, scope)]
 
 
-LINT_RULES = [LintRules(objects={(GROUP, kind): mistakes for kind in KINDS})]
+LINT_RULES = [LintRules.of(__name__)]

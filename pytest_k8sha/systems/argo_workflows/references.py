@@ -22,7 +22,6 @@ CANNOT_START = Rule(
     "A workflow that cannot start",
     "The API server accepts it, and the controller rejects it only when it is needed.",
     "define the template or parameter that it refers to",
-    page="docs/response-workflows.md",
 )
 _PARAMETER = re.compile(r"\{\{\s*(inputs|workflow)\.parameters\.([\w-]+)\s*\}\}")
 

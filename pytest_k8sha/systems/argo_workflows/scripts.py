@@ -19,14 +19,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
 
-_PAGE = "docs/response-workflows.md"
 CANNOT_FAIL = Rule(
     "LNT-101",
     "error",
     "A workflow step that succeeds although its command failed",
     "The workflow reports a recovery while the service is still down.",
     "start the script with set -e",
-    page=_PAGE,
 )
 INEFFECTIVE = Rule(
     "LNT-102",
@@ -34,7 +32,6 @@ INEFFECTIVE = Rule(
     "A response workflow that may not act, notify or end",
     "The mistake shows during an incident.",
     "follow the finding",
-    page=_PAGE,
 )
 _CHANGES = frozenset({"apply", "delete", "drain", "patch", "rollout", "scale"})
 

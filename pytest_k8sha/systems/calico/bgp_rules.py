@@ -8,8 +8,10 @@ from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.network_addons import NO_ROUTES, REJECTED, certainty, is_cluster
+from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NO_ROUTES, REJECTED, certainty, is_cluster
+from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, of_kind, selector_mistakes
 from pytest_k8sha.systems.calico.pool_rules import ignored_name, uses
 
@@ -27,6 +29,7 @@ EXCLUSIVE = (("node", "nodeSelector"), ("peerIP", "peerSelector"), ("asNumber", 
 OLD_ROLE = "node-role.kubernetes.io/master"
 
 
+@lint_rule(REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "BGPConfiguration") for group in GROUPS])
 def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = configuration.get("spec") or {}, FieldPath(configuration, ("spec",))
     yield from ignored_name(configuration)
@@ -59,6 +62,7 @@ def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Find
         yield NO_ROUTES.failed("advertised-without-peer", at / field, message, remedy, certainty(scope))
 
 
+@lint_rule(REJECTED, NO_ROUTES, kinds=[(group, "BGPPeer") for group in GROUPS])
 def peer_mistakes(peer: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = peer.get("spec") or {}, FieldPath(peer, ("spec",))
     yield from selector_mistakes(spec, at, REJECTED)

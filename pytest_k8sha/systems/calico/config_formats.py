@@ -6,7 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.config_files import ConfigFormat
-from pytest_k8sha.rules.lint.network_addons import REJECTED
+from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.rules.lint.network_addons import BAD_POOL, NO_ROUTES, NOT_REDUNDANT, REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -16,14 +17,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 
+def _is_values(text: str) -> bool:
+    return "calicoNetwork:" in text and bool(re.search("^installation:", text, re.MULTILINE))
+
+
+_VALUES = ConfigFormat(_is_values, invalid=REJECTED, name="the values of the chart tigera-operator")
+
+
+@lint_rule(REJECTED, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, files=_VALUES)
 def _mistakes(at: FieldPath, scope: Scope) -> Iterable[Finding]:
     from pytest_k8sha.systems.calico.pool_rules import value_mistakes  # too slow to import for every ConfigMap
 
     return value_mistakes(at, scope)
 
 
-def _is_values(text: str) -> bool:
-    return "calicoNetwork:" in text and bool(re.search("^installation:", text, re.MULTILINE))
-
-
-CONFIG_FORMATS = [ConfigFormat(_is_values, _mistakes, REJECTED)]
+CONFIG_FORMATS = formats_in(__name__)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.lint import network_addons
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
 
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 CONFIG_MAP, TYPHA, SERVICE_KEY = "calico-config", "calico-typha", "typha_service_name"
 
 
+@lint_rule(REJECTED, NO_EFFECT, NEVER_READY, kinds=[("", "ConfigMap")])
 def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if name_of(config_map) != CONFIG_MAP:
         return
@@ -54,6 +56,7 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
             yield NO_EFFECT.failed("no-api-server", FieldPath(obj, ("apiVersion",)), message, remedy, "note")
 
 
+@lint_rule(NO_EFFECT, NEVER_READY, network_addons.NOT_REDUNDANT, kinds=[("apps", "Deployment")])
 def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if not (typha := container_of(deployment, scope, TYPHA)):
         return

@@ -5,8 +5,10 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
+from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 
 if TYPE_CHECKING:
@@ -46,6 +48,7 @@ END_FIELDS = {
 }
 
 
+@lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[(group, kind) for group in GROUPS for kind in KINDS])
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     spec, at, is_global = policy.get("spec") or {}, FieldPath(policy, ("spec",)), policy["kind"] == KINDS[1]
     yield from unknown_fields(spec, GLOBAL_FIELDS if is_global else SPEC_FIELDS, at, INVALID_POLICY)

@@ -6,6 +6,7 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import (
     BAD_POOL,
@@ -13,17 +14,21 @@ from pytest_k8sha.rules.lint.network_addons import (
     NO_ROUTES,
     NOT_REDUNDANT,
     REJECTED,
+    RELEASE_KINDS,
+    release_rule,
     unknown_fields,
     value_of,
 )
-from pytest_k8sha.systems.calico.objects import of_kind, selector_mistakes
+from pytest_k8sha.systems.calico.network_addons import GROUPS
+from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind, selector_mistakes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
+
 
 MODES = ("Never", "Always", "CrossSubnet")
 POOL_CHOICES = {"ipipMode": MODES, "vxlanMode": MODES, "natOutgoing": (True, False)}
@@ -80,6 +85,7 @@ def _common(
             yield BAD_POOL.failed("overlap", at / "cidr", f"{cidr} overlaps {other}, {description}", remedy)
 
 
+@lint_rule(BAD_POOL, kinds=[(group, "IPPool") for group in GROUPS])
 def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = pool.get("spec") or {}, FieldPath(pool, ("spec",))
     earlier = (other for other in of_kind(scope, "IPPool") if name_of(other) < name_of(pool))
@@ -94,6 +100,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
         yield BAD_POOL.failed("ipip-not-possible", at / "ipipMode", message, "set ipipMode to Never")
 
 
+@lint_rule(REJECTED, NO_EFFECT, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, kinds=[(OPERATOR_GROUP, "Installation")])
 def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
     if name_of(installation) not in {"default", "overlay", "tigera-secure"}:
         name, message = (
@@ -107,6 +114,11 @@ def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
 def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     """``at`` is the location of the values of the operator's chart."""
     return _installation_spec(at / "installation")
+
+
+@lint_rule(REJECTED, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, kinds=RELEASE_KINDS)
+def _release(release: Object, scope: Scope) -> Iterable[Finding]:
+    return release_rule("tigera-operator", value_mistakes)(release, scope)
 
 
 def _installation_spec(at: FieldPath) -> Iterator[Finding]:
@@ -143,6 +155,7 @@ def ignored_name(obj: Object) -> Iterator[Finding]:
         yield NO_EFFECT.failed("ignored-name", FieldPath(obj, ("metadata", "name")), message, "rename it", "error")
 
 
+@lint_rule(REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "FelixConfiguration") for group in GROUPS])
 def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = felix.get("spec") or {}, FieldPath(felix, ("spec",))
     yield from ignored_name(felix)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants import limits, peers
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 
+@lint_rule(limits.NOT_ENFORCED, peers.PEERS, WIDE_ROLE, HIERARCHY, kinds=[(GROUP, "Tenant")])
 def _tenant(tenant: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = tenant.get("spec") or {}, FieldPath(tenant, ("spec",))
     for index, owner in enumerate(spec.get("owners") or []):
@@ -40,4 +42,4 @@ def _tenant(tenant: Object, scope: Scope) -> Iterator[Finding]:
         yield from peers.policy_mistakes(item, at / "networkPolicies" / "items" / index, scope)
 
 
-LINT_RULES = [LintRules(objects={(GROUP, "Tenant"): _tenant})]
+LINT_RULES = [LintRules.of(__name__)]

@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
@@ -45,6 +46,7 @@ def is_global(service: Object) -> bool:
     return annotation(service, GLOBAL) == "true"
 
 
+@lint_rule(NOT_SHARED, kinds=[("", "Service")])
 def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     if not is_annotated(service):
         return

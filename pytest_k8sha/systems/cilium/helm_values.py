@@ -2,19 +2,31 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_REDUNDANT, value_of
+from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.rules.lint.network_addons import (
+    NO_EFFECT,
+    NOT_REDUNDANT,
+    NOT_SHARED,
+    REJECTED,
+    RELEASE_KINDS,
+    release_rule,
+    value_of,
+)
 from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, identity_mistakes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.rules.workloads.objects import Object
 
 NAMES = {
     "auto-direct-node-routes": "autoDirectNodeRoutes",
@@ -43,8 +55,14 @@ NAMES = {
 """The Helm value of each setting that a rule reads."""
 PRESETS = ("eni.enabled", "gke.enabled", "azure.enabled", "alibabacloud.enabled", "cni.chainingMode", "extraConfig")
 """Values that change the defaults of others."""
+_OWN_KEY = re.compile(
+    r"^(kubeProxyReplacement|autoDirectNodeRoutes|ipv4NativeRoutingCIDR|clustermesh|hubble):", re.MULTILINE
+)
+_VALUES = ConfigFormat(lambda text: bool(_OWN_KEY.search(text)), invalid=REJECTED, name="the values of Cilium's chart")
+_RULES = (REJECTED, NO_EFFECT, NOT_REDUNDANT, NOT_SHARED)
 
 
+@lint_rule(*_RULES, files=_VALUES)
 def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     """``at`` is the location of the values."""
     values = value_of(at)
@@ -64,3 +82,11 @@ def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     if value_at(values, "operator.replicas") in (1, "1"):
         message, remedy = "the operator has one replica", "run two, if the cluster has more than one node"
         yield NOT_REDUNDANT.failed("one-replica", location("operator.replicas"), message, remedy)
+
+
+@lint_rule(*_RULES, kinds=RELEASE_KINDS)
+def _release(release: Object, scope: Scope) -> Iterable[Finding]:
+    return release_rule("cilium", value_mistakes)(release, scope)
+
+
+CONFIG_FORMATS = formats_in(__name__)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
@@ -99,6 +100,7 @@ def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Findin
             )
 
 
+@lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[("cilium.io", kind) for kind in KINDS])
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     mistakes = [*rejections(policy), *_proxy_mistakes(policy, scope)]
     valid = condition(policy, "Valid")

@@ -8,6 +8,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
 
@@ -194,6 +195,7 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
         yield settings.mistake(NOT_SHARED, "invalid-cluster-name", "cluster-name", message, remedy)
 
 
+@lint_rule(REJECTED, NO_EFFECT, NOT_SHARED, kinds=[("", "ConfigMap")])
 def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if config_map["metadata"]["name"] != CONFIG_MAP:
         return

@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.network_addons import (
     LOOPBACK,
     NEVER_READY,
+    NOT_REDUNDANT,
     container_of,
     deployment_mistakes,
     probe_mistakes,
@@ -25,6 +27,7 @@ OPERATOR = "cilium-operator"
 HEALTH_PORT, OPERATOR_ADDRESS = "9879", "localhost:9234"
 
 
+@lint_rule(NEVER_READY, kinds=[("apps", "DaemonSet")])
 def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Finding]:
     if not (agent := container_of(daemon_set, scope, AGENT)):
         return
@@ -45,6 +48,7 @@ def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Finding]:
             yield NEVER_READY.failed("plugin-not-installed", mount.location, message, remedy, "warning")
 
 
+@lint_rule(NEVER_READY, NOT_REDUNDANT, kinds=[("apps", "Deployment")])
 def operator_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if not (operator := container_of(deployment, scope, OPERATOR)):
         return

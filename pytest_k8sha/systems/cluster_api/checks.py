@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
+    from pytest_k8sha.rules.lint.declarations import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
 
 

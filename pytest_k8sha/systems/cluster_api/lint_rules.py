@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
+from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
+from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
 
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))
@@ -58,6 +58,7 @@ def covers(health_check: Object, workers: Object) -> bool:
     return same_cluster and selects(health_check["spec"].get("selector"), machine_labels(workers))
 
 
+@lint_rule(NOT_CONFINED, kinds=[CLUSTER])
 def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
     for path in ("spec.controlPlaneRef", "spec.infrastructureRef"):
         for other in _siblings(cluster, scope, CLUSTER).values():
@@ -67,6 +68,7 @@ def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
                 yield NOT_CONFINED.failed(f"shared:{path}", at(cluster, path), message, "give each Cluster its own")
 
 
+@lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     path = f"{_KUBEADM}.etcd.external.endpoints"
     for other in scope.objects(*CONTROL_PLANE):
@@ -79,6 +81,7 @@ def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
             yield NOT_CONFINED.failed("shared-etcd", at(control_plane, path), message, remedy)
 
 
+@lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if "AlwaysAllow" in _argument(control_plane, "authorization-mode"):
         message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
@@ -86,6 +89,7 @@ def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
         yield NOT_CONFINED.failed("always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy)
 
 
+@lint_rule(UNUSABLE, FRAGILE, kinds=[CLUSTER])
 def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
     pods, services = (value_at(cluster, f"spec.clusterNetwork.{key}.cidrBlocks") or [] for key in ("pods", "services"))
     if "$" not in f"{pods}{services}":
@@ -97,6 +101,7 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
         yield FRAGILE.failed("paused", at(cluster, "spec.paused"), message, remedy)
 
 
+@lint_rule(UNUSABLE, FRAGILE, kinds=[CONTROL_PLANE])
 def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
     replicas, location = control_plane["spec"].get("replicas", 1), at(control_plane, "spec.replicas")
     if not isinstance(replicas, int):  # a variable of a template
@@ -112,6 +117,7 @@ def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
         yield UNUSABLE.failed("no-surge", at(control_plane, path), message, f"set {path}: 1")
 
 
+@lint_rule(UNUSABLE, FRAGILE, kinds=[WORKERS])
 def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
     name, path = workers["spec"]["clusterName"], "spec.template.spec.clusterName"
     if value_at(workers, path) not in {None, name}:
@@ -131,6 +137,7 @@ def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
         yield FRAGILE.failed("version-skew", at(workers, path), message, "upgrade the control plane first")
 
 
+@lint_rule(UNUSABLE, FRAGILE, kinds=[HEALTH_CHECK])
 def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
     name, selector = health_check["spec"]["clusterName"], health_check["spec"].get("selector") or {}
     if not any(selector.values()) or (selector.get("matchLabels") or {}).get(CLUSTER_NAME, name) != name:
@@ -149,11 +156,6 @@ def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
         yield FRAGILE.failed("never-repairs", at(health_check, path), message, f"set {path}: 1")
 
 
-ISOLATION: ObjectRules = {CLUSTER: [_shared_parts], CONTROL_PLANE: [_shared_etcd, _authorization]}
-AVAILABILITY: ObjectRules = {
-    CLUSTER: [_cluster],
-    CONTROL_PLANE: [_control_plane],
-    WORKERS: [_workers],
-    HEALTH_CHECK: [_health_check],
-}
-LINT_RULES = [LintRules(objects=for_linter(ISOLATION, AVAILABILITY))]
+ISOLATION = by_kind(_shared_parts, _shared_etcd, _authorization)
+AVAILABILITY = by_kind(_cluster, _control_plane, _workers, _health_check)
+LINT_RULES = [LintRules.of(__name__)]

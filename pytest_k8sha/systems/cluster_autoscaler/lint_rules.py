@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.federation import ONLY_SPOT
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
@@ -19,6 +19,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
+
+ONLY_SPOT = Rule(
+    "LNT-026",
+    "warning",
+    "A workload with a disruption budget that may run only on spot nodes",
+    "A cloud provider reclaims spot nodes regardless of budgets, and may have none to replace them.",
+    "prefer spot nodes with a preferred node affinity, instead of requiring them",
+)
 
 PRIORITIES_KEY = "priorities"
 SPOT_LABELS = {
@@ -31,6 +39,7 @@ SPOT_LABELS = {
 _SETTINGS = re.compile(r"^scaleDown:", re.MULTILINE)
 
 
+@lint_rule(IGNORED, kinds=[("", "ConfigMap")])
 def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
     name, data, at = name_of(config_map), config_map.get("data") or {}, FieldPath(config_map, ("data",))
     if not name.startswith("cluster-autoscaler"):
@@ -68,6 +77,7 @@ def _requires_spot(pod_spec: Object) -> bool:
     return bool(by_affinity or SPOT_LABELS.items() & (pod_spec.get("nodeSelector") or {}).items())
 
 
+@lint_rule(ONLY_SPOT, kinds=[("apps", "Deployment"), ("apps", "StatefulSet")])
 def _workload(workload: Object, scope: Scope) -> Iterator[Finding]:
     """A budget shows that the workload must stay up. One that also covers another workload may rely on that."""
     template, namespace = workload["spec"]["template"], workload["metadata"]["namespace"]
@@ -82,8 +92,4 @@ def _workload(workload: Object, scope: Scope) -> Iterator[Finding]:
             return
 
 
-LINT_RULES = [
-    LintRules(
-        objects={("", "ConfigMap"): _config_map, ("apps", "Deployment"): _workload, ("apps", "StatefulSet"): _workload}
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

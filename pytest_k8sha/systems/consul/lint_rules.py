@@ -8,6 +8,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.objects import UNKNOWN
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -27,7 +28,6 @@ ENTRIES = Rule(
     "Consul config entries that do not fit each other",
     "Consul rejects the entry, or the entry has no effect.",
     "make the entries agree",
-    page="docs/meshes.md#consul",
 )
 _TARGET = "datacenter namespace partition peer service serviceSubset"
 FIELDS = {
@@ -80,6 +80,7 @@ def _agents(scope: Scope) -> list[Object]:
     return [agent for agent in agents if value_at(agent, "connect.enabled")]
 
 
+@lint_rule(UNKNOWN, ENTRIES, kinds=[(GROUP, kind) for kind in FIELDS])
 def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
     peerings = [
         name_of(peering) for kind in ("PeeringAcceptor", "PeeringDialer") for peering in scope.objects(GROUP, kind)
@@ -147,12 +148,14 @@ def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
         yield ENTRIES.failed("default-allow", at, message, remedy)
 
 
+@lint_rule(ENTRIES, kinds=[(GROUP, kind) for kind in SINGLETONS])
 def _singleton(obj: Object, _: Scope) -> Iterator[Finding]:
     if name_of(obj) != (name := SINGLETONS[obj["kind"]]):
         message, at = f"Consul rejects any name but {name}", FieldPath(obj, ("metadata", "name"))
         yield ENTRIES.failed("wrong-name", at, message, f"call it {name}", "error")
 
 
+@lint_rule(UNKNOWN, ENTRIES, kinds=[(GROUP, "ExportedServices")])
 def _exports(exports: Object, scope: Scope) -> Iterator[Finding]:
     yield from _entry(exports, scope)
     agents = _agents(scope)
@@ -166,12 +169,4 @@ def _exports(exports: Object, scope: Scope) -> Iterator[Finding]:
         yield ENTRIES.failed("peering-without-tls", FieldPath(exports, ("spec", "services")), message, remedy)
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            **{(GROUP, kind): _entry for kind in FIELDS},
-            **{(GROUP, kind): _singleton for kind in SINGLETONS},
-            (GROUP, "ExportedServices"): _exports,
-        }
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

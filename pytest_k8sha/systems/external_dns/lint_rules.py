@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.network_rules import DNS_RECORD
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES
@@ -23,6 +23,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.external_dns.records import Record
+
+DNS_RECORD = Rule(
+    "LNT-061",
+    "error",
+    "A DNS record that is not published as intended",
+    "The name leads to only one cluster, or keeps leading to a lost one.",
+    "give each cluster a set identifier, a routing policy and a health check",
+)
 
 ANNOTATIONS = ("hostname", "internal-hostname", "ttl", "target", "set-identifier", "aws-weight", "aws-region")
 ANNOTATIONS_OF_ROUTING = ("aws-failover", "aws-health-check-id", "aws-evaluate-target-health", "aws-multi-value-answer")
@@ -89,6 +97,7 @@ def _versions(record: Record) -> set[int]:
     return versions
 
 
+@lint_rule(DNS_RECORD, kinds=SOURCES.values())
 def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     yield from (mistake for record in records.records_of(obj) for mistake in record_mistakes(record))
     at, keys = (
@@ -110,6 +119,7 @@ def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield DNS_RECORD.failed("prefix-not-read", at / keys[0], message, remedy)
 
 
+@lint_rule(DNS_RECORD, kinds=[("types.kubefed.io", kind) for kind in ("FederatedService", "FederatedIngress")])
 def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
     """A cluster gets annotations only from its overrides. Those of the template show what the author means to give to
     every cluster."""
@@ -148,6 +158,7 @@ def _contested(record: Record) -> str:
     return f"publish the same record {record.name}, which leads to only one of them and does not fail over"
 
 
+@lint_rule(DNS_RECORD, kinds=[("apps", "Deployment")])
 def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if "external-dns" not in str(value_at(deployment, "spec.template.spec.containers")):
         return
@@ -166,12 +177,4 @@ def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
             yield DNS_RECORD.failed("no-registry", at, message, "use --policy=upsert-only, or a registry", "warning")
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            **dict.fromkeys(SOURCES.values(), object_mistakes),
-            **{("types.kubefed.io", kind): _federated for kind in ("FederatedService", "FederatedIngress")},
-            ("apps", "Deployment"): controller_mistakes,
-        }
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

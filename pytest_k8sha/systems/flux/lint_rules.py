@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import group_of, name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -20,6 +21,7 @@ KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"
 _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}
 
 
+@lint_rule(NOT_PLACED, REJECTED, kinds=[(KUSTOMIZE, "Kustomization"), (HELM, "HelmRelease")])
 def release(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     if _depends_on_itself(obj, scope):
@@ -61,5 +63,5 @@ def _depends_on_itself(obj: Object, scope: Scope) -> bool:
     return (obj["metadata"]["namespace"], name_of(obj)) in visited
 
 
-RULES = {(KUSTOMIZE, "Kustomization"): release, (HELM, "HelmRelease"): release}
-LINT_RULES = [LintRules(objects=RULES)]
+LINT_RULES = [LintRules.of(__name__)]
+RULES = LINT_RULES[0].objects

@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
@@ -25,6 +26,7 @@ _COMMENT = re.compile(r"^\s*#.*$", re.MULTILINE)
 _PREFIX_LIST = re.compile(r"(\w+) *:?= *input\.parameters\.(\w+)\[_\]")
 
 
+@lint_rule(POLICY_NOT_LOADED, POLICY_GAP, kinds=[TEMPLATES])
 def _template(template: Object, scope: Scope) -> Iterator[Finding]:
     kind = value_at(template, _KIND)
     if not kind:
@@ -133,4 +135,4 @@ def _prefixes(constraint: Object, parameter: str) -> Iterator[Finding]:
             yield POLICY_GAP.failed("short-names-denied", at, message, remedy, "note")
 
 
-LINT_RULES = [LintRules(objects={TEMPLATES: _template})]
+LINT_RULES = [LintRules.of(__name__)]

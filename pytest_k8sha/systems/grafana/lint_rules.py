@@ -6,6 +6,7 @@ import json
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
@@ -24,10 +25,10 @@ NOT_LOADED = Rule(
     "A dashboard that Grafana does not load",
     "Only Grafana's log says why the dashboard is missing.",
     "correct the JSON",
-    page="docs/monitoring.md#what-does-the-linter-find",
 )
 
 
+@lint_rule(NOT_LOADED, kinds=[("", "ConfigMap")])
 def _dashboards(config_map: Object, _: Scope) -> Iterator[Finding]:
     for key, text in (config_map.get("data") or {}).items() if LABEL in labels_of(config_map) else ():
         if not key.endswith(".json"):
@@ -48,4 +49,4 @@ def _dashboards(config_map: Object, _: Scope) -> Iterator[Finding]:
             yield NOT_LOADED.failed("api-wrapper", at, message, remedy, "warning")
 
 
-LINT_RULES = [LintRules(objects={("", "ConfigMap"): _dashboards})]
+LINT_RULES = [LintRules.of(__name__)]

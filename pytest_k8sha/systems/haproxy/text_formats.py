@@ -7,7 +7,9 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.network_rules import BACKENDS, PASSWORD, SYNTAX
+from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX
 from pytest_k8sha.rules.lint.text_files import TextFormat
 from pytest_k8sha.systems.haproxy import config
 
@@ -18,6 +20,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.haproxy.config import Line, Section
+
+BACKENDS = Rule(
+    "LNT-058",
+    "warning",
+    "A load balancer that cannot tell healthy servers from failed ones",
+    "A share of all requests fails for as long as one server is down.",
+    "list every server, and check /readyz",
+)
 
 API_PORT = ":6443"
 COMMON_PASSWORDS = frozenset({"password", "admin", "haproxy", "changeme", "secret", "123456", "admin123", "pass"})
@@ -35,6 +45,15 @@ _HEALTH_CHECK = (
 )
 
 
+_FORMAT = TextFormat(
+    program="HAProxy",
+    names=re.compile(r"haproxy[\w.-]*\.cfg"),
+    content=re.compile(r"(?m)^(?:frontend|listen) [A-Za-z][\w.-]*:?[ \t\r]*$"),
+    section=re.compile(rf"(?m)^[ \t]*(?:{'|'.join(sorted(config.SECTIONS))}):?(?![^\s#])"),
+)
+
+
+@lint_rule(SYNTAX, BACKENDS, PASSWORD, files=_FORMAT)
 def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
     parsed = {file: config.parse(file.text) for file in files}
     all_backends = {s.name for sections in parsed.values() for s in sections if s.kind in {"backend", "listen"}}
@@ -163,11 +182,5 @@ def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding
             source = source.defaults
 
 
-FORMAT = TextFormat(
-    program="HAProxy",
-    names=re.compile(r"haproxy[\w.-]*\.cfg"),
-    content=re.compile(r"(?m)^(?:frontend|listen) [A-Za-z][\w.-]*:?[ \t\r]*$"),
-    mistakes=_mistakes,
-    section=re.compile(rf"(?m)^[ \t]*(?:{'|'.join(sorted(config.SECTIONS))}):?(?![^\s#])"),
-)
-TEXT_FORMATS = [FORMAT]
+TEXT_FORMATS = formats_in(__name__)
+FORMAT: TextFormat = TEXT_FORMATS[0]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants import limits
@@ -25,6 +26,7 @@ def _singleton(obj: Object, name: str) -> Iterator[Finding]:
         yield HIERARCHY.failed("wrong-name", FieldPath(obj, ("metadata", "name")), message, f"write {name}")
 
 
+@lint_rule(HIERARCHY, kinds=[(GROUP, "HNCConfiguration")])
 def _configuration(configuration: Object, _: Scope) -> Iterator[Finding]:
     yield from _singleton(configuration, "config")
     configured = [("rbac.authorization.k8s.io", resource) for resource in ("roles", "rolebindings")]
@@ -36,6 +38,7 @@ def _configuration(configuration: Object, _: Scope) -> Iterator[Finding]:
         configured.append(key)
 
 
+@lint_rule(HIERARCHY, kinds=[(GROUP, "HierarchyConfiguration")])
 def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Finding]:
     yield from _singleton(hierarchy, "hierarchy")
     parents = {name_of(a): a["metadata"]["namespace"] for a in scope.objects(GROUP, "SubnamespaceAnchor")}
@@ -50,6 +53,7 @@ def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Finding]:
         yield HIERARCHY.failed("cycle", FieldPath(hierarchy, ("spec", "parent")), message, "remove one parent")
 
 
+@lint_rule(HIERARCHY, kinds=[(GROUP, "SubnamespaceAnchor")])
 def _anchor(anchor: Object, scope: Scope) -> Iterator[Finding]:
     name, parent = name_of(anchor), anchor["metadata"]["namespace"]
     first = next(other for other in scope.objects(GROUP, "SubnamespaceAnchor") if name_of(other) == name)
@@ -59,13 +63,9 @@ def _anchor(anchor: Object, scope: Scope) -> Iterator[Finding]:
         yield HIERARCHY.failed("anchor-conflict", FieldPath(anchor, ("metadata", "name")), message, remedy)
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            (GROUP, "HNCConfiguration"): _configuration,
-            (GROUP, "HierarchyConfiguration"): _hierarchy,
-            (GROUP, "SubnamespaceAnchor"): _anchor,
-            (GROUP, "HierarchicalResourceQuota"): limits.resource_quota,
-        }
-    )
-]
+@lint_rule(limits.NOT_ENFORCED, kinds=[(GROUP, "HierarchicalResourceQuota")])
+def _quota(quota: Object, scope: Scope) -> Iterator[Finding]:
+    return limits.resource_quota(quota, scope)
+
+
+LINT_RULES = [LintRules.of(__name__)]

@@ -7,17 +7,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
-from pytest_k8sha.systems.istio.mesh_objects import (
-    NEVER_MATCHES,
-    OPEN_ACCESS,
-    REFUSED,
-    SECURITY,
-    mesh_of,
-    namespace_of,
-    spec_of,
-)
+from pytest_k8sha.systems.istio.mesh_objects import NEVER_MATCHES, REFUSED, SECURITY, mesh_of, namespace_of, spec_of
 from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 
 if TYPE_CHECKING:
@@ -29,6 +22,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
 
+OPEN_ACCESS = Rule(
+    "LNT-035", "warning", "An access policy that does not protect", "Unwanted requests pass.", "correct the policy"
+)
+
 _PRINCIPAL = re.compile(r"([^/*]+)/ns/([^/*]+)/sa/[^/]+")
 _NEEDS_TOKEN = re.compile(r"[rR]equestPrincipals|request\.auth\.")
 _HTTP_FIELDS = {"hosts", "notHosts", "methods", "notMethods", "paths", "notPaths"}
@@ -38,6 +35,7 @@ def selector_of(obj: Object) -> dict[str, str]:
     return value_at(obj, "spec.selector.matchLabels") or {}
 
 
+@lint_rule(IGNORED, REFUSED, NEVER_MATCHES, OPEN_ACCESS, kinds=[(SECURITY, "AuthorizationPolicy")])
 def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
     mesh, spec, at = mesh_of(scope), spec_of(obj), FieldPath(obj, ("spec",))
     action, rules = spec.get("action", "ALLOW"), spec.get("rules") or []
@@ -121,6 +119,7 @@ def _operation(operation: Object, action: str, at: FieldPath) -> Iterator[Findin
         yield IGNORED.failed("denies-tcp", at, message, "add the HTTP ports to the operation", "note")
 
 
+@lint_rule(OPEN_ACCESS, kinds=[(SECURITY, "RequestAuthentication")])
 def request_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
     mesh, namespace, selector = mesh_of(scope), namespace_of(obj), selector_of(obj)
     yield from _selects_nothing(obj, mesh)
@@ -141,6 +140,7 @@ def request_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield OPEN_ACCESS.failed("token-not-required", FieldPath(obj, ("spec", "jwtRules")), message, remedy, severity)
 
 
+@lint_rule(IGNORED, REFUSED, OPEN_ACCESS, kinds=[(SECURITY, "PeerAuthentication")])
 def peer_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
     yield from _selects_nothing(obj, mesh_of(scope))
     if selector_of(obj):

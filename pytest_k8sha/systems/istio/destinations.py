@@ -6,11 +6,12 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
+    NETWORKING,
     NO_DESTINATION,
-    NO_FAILOVER,
     REFUSED,
     full_host,
     mesh_of,
@@ -25,11 +26,20 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
+NO_FAILOVER = Rule(
+    "LNT-033",
+    "error",
+    "A locality failover that cannot happen, or moves only some traffic",
+    "Requests keep going to failed endpoints.",
+    "add outlierDetection",
+)
+
 LOCALITY = "loadBalancer.localityLbSetting"
 STUB_DOMAIN = re.compile(r".+\.svc\..+\.global")
 """The name of a Service in another cluster, which only a DNS server with a custom zone resolves."""
 
 
+@lint_rule(IGNORED, REFUSED, NO_FAILOVER, kinds=[(NETWORKING, "DestinationRule")])
 def destination_rule(obj: Object, scope: Scope) -> Iterator[Finding]:
     """A subset inherits the settings that it lacks, but the settings of a port inherit nothing."""
     spec, at = spec_of(obj), FieldPath(obj, ("spec",))
@@ -119,6 +129,7 @@ def _detection(detection: Object, at: FieldPath) -> Iterator[Finding]:
         yield IGNORED.failed("gateway-errors", at / "consecutiveGatewayErrors", message, remedy, "note")
 
 
+@lint_rule(IGNORED, REFUSED, NO_DESTINATION, kinds=[(NETWORKING, "ServiceEntry")])
 def service_entry(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = spec_of(obj), FieldPath(obj, ("spec",))
     endpoints, resolution = spec.get("endpoints") or [], spec.get("resolution", "NONE")

@@ -6,10 +6,11 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.destinations import STUB_DOMAIN, locality_setting
-from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, NOT_JOINED, namespace_of, spec_of
+from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, REFUSED, namespace_of, spec_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -17,6 +18,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
+
+NOT_JOINED = Rule(
+    "LNT-036",
+    "warning",
+    "A mesh whose clusters cannot reach or trust each other",
+    "Requests between the clusters fail.",
+    "correct the installation",
+)
 
 NETWORK = "topology.istio.io/network"
 GATEWAY_PORT = 15443
@@ -26,6 +35,7 @@ def _values(obj: Object) -> Object:
     return value_at(obj, "spec.values.global") or {}
 
 
+@lint_rule(IGNORED, REFUSED, NOT_JOINED, kinds=[(INSTALL, "IstioOperator")])
 def operator(obj: Object, scope: Scope) -> Iterator[Finding]:
     values, at = _values(obj), FieldPath(obj, ("spec",))
     members = [o for o in scope.objects(INSTALL, "IstioOperator") if _values(o).get("meshID") == values.get("meshID")]
@@ -86,6 +96,7 @@ def _east_west_gateway(gateway: Object, values: Object, scope: Scope, at: FieldP
         yield NOT_JOINED.failed("services-not-exposed", at, message, remedy, "note")
 
 
+@lint_rule(NOT_JOINED, kinds=[("cert-manager.io", "Certificate")])
 def ca_certificate(obj: Object, scope: Scope) -> Iterator[Finding]:
     """A Certificate of cert-manager that fills the Secret from which istiod signs."""
     spec = spec_of(obj)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from fnmatch import fnmatchcase
-from functools import cached_property, lru_cache, partial
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
 
 import yaml
@@ -20,35 +20,14 @@ if TYPE_CHECKING:
 
 NETWORKING, SECURITY, INSTALL = "networking.istio.io", "security.istio.io", "install.istio.io"
 
-_rule = partial(Rule, page="docs/meshes.md#which-istio-mistakes-are-found")
-REFUSED = _rule(
+REFUSED = Rule(
     "LNT-030", "error", "An object that Istio refuses", "None of its settings take effect.", "correct the field"
 )
-NO_DESTINATION = _rule(
+NO_DESTINATION = Rule(
     "LNT-031", "error", "A route to a destination that cannot serve", "Its requests fail.", "correct the destination"
 )
-NEVER_MATCHES = _rule(
+NEVER_MATCHES = Rule(
     "LNT-032", "error", "A route or rule that never matches", "Requests are not treated as written.", "correct it"
-)
-NO_FAILOVER = _rule(
-    "LNT-033",
-    "error",
-    "A locality failover that cannot happen, or moves only some traffic",
-    "Requests keep going to failed endpoints.",
-    "add outlierDetection",
-)
-TEST_TRAFFIC = _rule(
-    "LNT-034", "warning", "Faults, mirroring or retries for all requests", "It affects real requests.", "remove it"
-)
-OPEN_ACCESS = _rule(
-    "LNT-035", "warning", "An access policy that does not protect", "Unwanted requests pass.", "correct the policy"
-)
-NOT_JOINED = _rule(
-    "LNT-036",
-    "warning",
-    "A mesh whose clusters cannot reach or trust each other",
-    "Requests between the clusters fail.",
-    "correct the installation",
 )
 
 

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import durations
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
     NEVER_MATCHES,
     NO_DESTINATION,
     REFUSED,
-    TEST_TRAFFIC,
     full_host,
     mesh_of,
     namespace_of,
@@ -30,11 +30,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
 
+TEST_TRAFFIC = Rule(
+    "LNT-034", "warning", "Faults, mirroring or retries for all requests", "It affects real requests.", "remove it"
+)
+
 _SELECTS_CALLERS = {"headers", "queryParams", "sourceLabels", "sourceNamespace"}
 _ADDED_LABELS = ("istio.io/", "kubernetes.io/", "-hash")
 """Parts of the labels that an endpoint gets from Istio, its node or its controller."""
 
 
+@lint_rule(IGNORED, REFUSED, NO_DESTINATION, NEVER_MATCHES, TEST_TRAFFIC, kinds=[(NETWORKING, "VirtualService")])
 def virtual_service(obj: Object, scope: Scope) -> Iterator[Finding]:
     mesh, at = mesh_of(scope), FieldPath(obj, ("spec",))
     yield from _bindings(obj, mesh)
@@ -216,6 +221,7 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
         yield IGNORED.failed("no-time-to-retry", at / "retries", message, "shorten perTryTimeout", "warning")
 
 
+@lint_rule(REFUSED, kinds=[(NETWORKING, "Gateway")])
 def gateway(obj: Object, _: Scope) -> Iterator[Finding]:
     for index, server in enumerate(spec_of(obj).get("servers") or []):
         at, tls = FieldPath(obj, ("spec", "servers", index)), server.get("tls") or {}

@@ -7,7 +7,8 @@ from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, for_linter, overlapping_ranges
+from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
+from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kamaji import GROUP
 
@@ -16,7 +17,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
 
 CONTROL_PLANE, DATA_STORE = (GROUP, "TenantControlPlane"), (GROUP, "DataStore")
@@ -38,6 +38,7 @@ def _schema_of(control_plane: Object) -> str | None:
     return schema or value_at(control_plane, "spec.dataStoreSchema")
 
 
+@lint_rule(NOT_CONFINED, UNUSABLE, kinds=[CONTROL_PLANE])
 def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     store, schema = store_of(control_plane), _schema_of(control_plane)
     neighbours = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane and store_of(obj) == store]
@@ -50,6 +51,7 @@ def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
         yield UNUSABLE.failed("shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore")
 
 
+@lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     path = "spec.controlPlane.deployment.extraArgs.apiServer"
     if any(
@@ -60,6 +62,7 @@ def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
         yield NOT_CONFINED.failed("always-allow", at(control_plane, path), message, remedy)
 
 
+@lint_rule(NOT_CONFINED, kinds=[DATA_STORE])
 def _store_credentials(store: Object, _: Scope) -> Iterator[Finding]:
     keys = ("basicAuth.password", "tlsConfig.certificateAuthority.privateKey", "tlsConfig.clientCertificate.privateKey")
     for path in (f"spec.{key}.content" for key in keys):
@@ -69,12 +72,14 @@ def _store_credentials(store: Object, _: Scope) -> Iterator[Finding]:
             yield NOT_CONFINED.failed(f"inline-credential:{path}", at(store, path), message, remedy)
 
 
+@lint_rule(FRAGILE, kinds=[CONTROL_PLANE])
 def _redundancy(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if value_at(control_plane, REPLICAS) == 1:
         message, remedy = "its control plane has 1 replica", f"set {REPLICAS}: 2"
         yield FRAGILE.failed("one-replica", at(control_plane, REPLICAS), message, remedy)
 
 
+@lint_rule(UNUSABLE, kinds=[CONTROL_PLANE])
 def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
     profile, location = value_at(control_plane, "spec.networkProfile") or {}, at(control_plane, "spec.networkProfile")
     pods = profile.get("podCidrs") or [profile.get("podCidr") or "10.244.0.0/16"]
@@ -87,6 +92,7 @@ def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
             yield UNUSABLE.failed("dns-outside-range", location / "dnsServiceIPs", message, remedy)
 
 
+@lint_rule(UNUSABLE, kinds=[DATA_STORE])
 def _store(store: Object, _: Scope) -> Iterator[Finding]:
     if not all(
         re.fullmatch(r"(\[[^]]+]|[^:/]+):\d+", endpoint) for endpoint in value_at(store, "spec.endpoints") or []
@@ -99,6 +105,6 @@ def _store(store: Object, _: Scope) -> Iterator[Finding]:
         yield UNUSABLE.failed("no-authority-key", at(store, key), message, f"set {key}.secretReference")
 
 
-ISOLATION: ObjectRules = {CONTROL_PLANE: [_shared_data, _authorization], DATA_STORE: [_store_credentials]}
-AVAILABILITY: ObjectRules = {CONTROL_PLANE: [_redundancy, _network], DATA_STORE: [_store]}
-LINT_RULES = [LintRules(objects=for_linter(ISOLATION, AVAILABILITY))]
+ISOLATION = by_kind(_shared_data, _authorization, _store_credentials)
+AVAILABILITY = by_kind(_redundancy, _network, _store)
+LINT_RULES = [LintRules.of(__name__)]

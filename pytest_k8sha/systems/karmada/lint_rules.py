@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -35,6 +36,7 @@ def is_divided(policy: Object) -> bool:
     return scheduling is not None and scheduling.get("replicaSchedulingType", "Divided") == "Divided"
 
 
+@lint_rule(NOT_PLACED, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=[(POLICY, kind) for kind in PROPAGATION])
 def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
     at, names = FieldPath(policy, ("spec", "placement")), named_clusters(policy)
     for code, path, message, remedy in _rejected(policy):
@@ -107,6 +109,9 @@ def _propagated_by(override: Object, scope: Scope) -> list[Object]:
     return [policy for policy in policies if objects <= selected(policy)] if is_exact else []
 
 
+@lint_rule(
+    BAD_OVERRIDE, NO_FAILOVER, REJECTED, kinds=[(POLICY, kind) for kind in ("OverridePolicy", "ClusterOverridePolicy")]
+)
 def override(policy: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = policy["spec"], FieldPath(policy, ("spec", "overrideRules"))
     if spec.get("overrideRules") and (spec.get("targetCluster") or spec.get("overriders")):
@@ -136,6 +141,7 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
             )
 
 
+@lint_rule(NO_FAILOVER, kinds=[(POLICY, "ClusterTaintPolicy")])
 def taints(policy: Object, _: Scope) -> Iterator[Finding]:
     spec, at = policy["spec"], FieldPath(policy, ("spec",))
     if not spec.get("addOnConditions"):
@@ -148,9 +154,5 @@ def taints(policy: Object, _: Scope) -> Iterator[Finding]:
         yield NO_FAILOVER.failed("taint-stays", at, message, remedy, "warning")
 
 
-RULES = {
-    **{(POLICY, kind): propagation for kind in PROPAGATION},
-    **{(POLICY, kind): override for kind in ("OverridePolicy", "ClusterOverridePolicy")},
-    (POLICY, "ClusterTaintPolicy"): taints,
-}
-LINT_RULES = [LintRules(objects=RULES)]
+LINT_RULES = [LintRules.of(__name__)]
+RULES = LINT_RULES[0].objects

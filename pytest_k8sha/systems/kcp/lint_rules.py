@@ -6,7 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at, for_linter
+from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
+from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.guest_rules import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
 
 _RBAC = "rbac.authorization.k8s.io"
@@ -35,6 +35,7 @@ def _path(obj: Object, field: str) -> Iterator[Finding]:
         yield UNUSABLE.failed("invalid-path", at(obj, field), f"{path} is not the path of a workspace", remedy)
 
 
+@lint_rule(UNUSABLE, kinds=[WORKSPACE])
 def _workspace(workspace: Object, _: Scope) -> Iterator[Finding]:
     yield from _path(workspace, "spec.type.path")
     if name_of(workspace) in {"root", "system"}:
@@ -42,6 +43,7 @@ def _workspace(workspace: Object, _: Scope) -> Iterator[Finding]:
         yield UNUSABLE.failed("reserved-name", at(workspace, "metadata.name"), message, "choose another name")
 
 
+@lint_rule(NOT_CONFINED, UNUSABLE, kinds=[API_BINDING])
 def _binding(binding: Object, _: Scope) -> Iterator[Finding]:
     yield from _path(binding, "spec.reference.export.path")
     for index, claim in enumerate(value_at(binding, "spec.permissionClaims") or []):
@@ -56,5 +58,5 @@ def _binding(binding: Object, _: Scope) -> Iterator[Finding]:
             )
 
 
-RULES: ObjectRules = {WORKSPACE: [_workspace], API_BINDING: [_binding]}
-LINT_RULES = [LintRules(objects=for_linter(RULES))]
+RULES = by_kind(__name__)
+LINT_RULES = [LintRules.of(__name__)]

@@ -10,7 +10,9 @@ from functools import cached_property, lru_cache, reduce
 from operator import or_
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX, VIRTUAL_ADDRESS
+from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX
 from pytest_k8sha.rules.lint.text_files import TextFormat
 from pytest_k8sha.systems.keepalived import config
 
@@ -18,9 +20,17 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
+    from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.keepalived.config import Block
+
+VIRTUAL_ADDRESS = Rule(
+    "LNT-059",
+    "warning",
+    "A virtual address that does not move, or that has two holders",
+    "Clients keep connecting to a host whose proxy is dead.",
+    "track the proxy, and configure all hosts alike",
+)
 
 PASSWORD_LENGTH = 8
 USUAL_GAP = 10
@@ -95,6 +105,16 @@ class _Holders:
     highest: list[Instance] = field(default_factory=list)
 
 
+_FORMAT = TextFormat(
+    program="Keepalived",
+    names=re.compile(r"keepalived[\w.-]*\.conf"),
+    content=re.compile(r"(?m)^(?:vrrp_instance \S|virtual_server(?:_group)? \w)"),
+    section=re.compile(r"(?m)^[ \t]*(?:@\S+ +)?(?:vrrp_\w+|global_defs|virtual_server\w*|bfd_instance|static_\w+)\b"),
+    preprocessed=PREPROCESSED,
+)
+
+
+@lint_rule(SYNTAX, VIRTUAL_ADDRESS, PASSWORD, files=_FORMAT)
 def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
     instances: list[Instance] = []
     tracked_by_group = set["TextFile"]()
@@ -236,12 +256,5 @@ def _with_peers(
         yield instance.mistake(VIRTUAL_ADDRESS, "weight-too-small", line, message, _NO_WEIGHT, severity)
 
 
-FORMAT = TextFormat(
-    program="Keepalived",
-    names=re.compile(r"keepalived[\w.-]*\.conf"),
-    content=re.compile(r"(?m)^(?:vrrp_instance \S|virtual_server(?:_group)? \w)"),
-    mistakes=_mistakes,
-    section=re.compile(r"(?m)^[ \t]*(?:@\S+ +)?(?:vrrp_\w+|global_defs|virtual_server\w*|bfd_instance|static_\w+)\b"),
-    preprocessed=PREPROCESSED,
-)
-TEXT_FORMATS = [FORMAT]
+TEXT_FORMATS = formats_in(__name__)
+FORMAT: TextFormat = TEXT_FORMATS[0]

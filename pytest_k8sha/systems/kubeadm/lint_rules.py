@@ -8,8 +8,9 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import durations
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.network_rules import CONTROL_PLANE, RANGES, range_mistakes
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.rules.lint.network_rules import RANGES, range_mistakes
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 
@@ -20,11 +21,20 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
+CONTROL_PLANE = Rule(
+    "LNT-056",
+    "warning",
+    "A control plane configuration that does not do what it says",
+    "The mistake shows only when a member is lost, or when the audit log is needed.",
+    "correct the setting",
+)
+
 KIND = ("kubeadm.k8s.io", "ClusterConfiguration")
 ELECTION = {"lease-duration": "15s", "renew-deadline": "10s", "retry-period": "2s"}
 JITTER = 1.2
 
 
+@lint_rule(RANGES, CONTROL_PLANE, kinds=[KIND])
 def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
     yield from _ranges(configuration, scope)
     yield from _members(configuration)
@@ -98,4 +108,4 @@ def _election(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
         yield CONTROL_PLANE.failed("election-times", at, message, remedy, "error")
 
 
-LINT_RULES = [LintRules(objects={KIND: _configuration})]
+LINT_RULES = [LintRules.of(__name__)]

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.patches import Step, apply_step
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -32,6 +33,14 @@ def _preference_of(obj: Object, scope: Scope) -> Object | None:
     return preference if value_at(preference, "spec.targetKind") == obj["kind"] else None
 
 
+@lint_rule(
+    NOT_PLACED,
+    BAD_OVERRIDE,
+    BAD_DIVISION,
+    NO_FAILOVER,
+    REJECTED,
+    kinds=[*((TYPES, kind) for kind in KINDS), (TYPES, "FederatedSecret")],
+)
 def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     if obj["kind"] in NEED_SPEC and not value_at(spec, "template.spec"):
@@ -119,6 +128,7 @@ def _applies(target: Object, step: Step) -> bool:
     return True
 
 
+@lint_rule(BAD_OVERRIDE, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=[(SCHEDULING, PREFERENCE), (TYPES, PREFERENCE)])
 def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at, namespace = obj["spec"], FieldPath(obj, ("spec",)), obj["metadata"]["namespace"]
     if (kind := spec["targetKind"]) not in SCALABLE:
@@ -190,8 +200,7 @@ def _division(spec: Object, at: FieldPath) -> Iterator[Finding]:
         yield NO_FAILOVER.failed("no-room-after-loss", at, message, remedy, "warning")
 
 
-RULES = {(TYPES, kind): federated for kind in KINDS} | {(SCHEDULING, PREFERENCE): preference}
-_ONLY_IN_MANIFESTS = {(TYPES, "FederatedSecret"): federated, (TYPES, PREFERENCE): preference}
+LINT_RULES = [LintRules.of(__name__)]
+_ONLY_IN_MANIFESTS = {(TYPES, "FederatedSecret"), (TYPES, PREFERENCE)}
 """A check does not read secrets, and a cluster has no object in the wrong API group."""
-
-LINT_RULES = [LintRules(objects=RULES | _ONLY_IN_MANIFESTS)]
+RULES = {kind: rule for kind, rule in LINT_RULES[0].objects.items() if kind not in _ONLY_IN_MANIFESTS}

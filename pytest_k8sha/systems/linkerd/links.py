@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.units import duration
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.systems.linkerd.mistakes import NOT_MIRRORED, REJECTED
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -16,6 +17,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
+NOT_MIRRORED = Rule(
+    "LNT-041",
+    "error",
+    "A Linkerd Link or export that mirrors no Service",
+    "The other cluster's Service never appears or never becomes ready, so no traffic can move to it.",
+    "generate the Link with `linkerd multicluster link-gen`, and export Services with a label",
+)
+
 GROUP = "multicluster.linkerd.io"
 EXPORTED, FEDERATED = "mirror.linkerd.io/exported", "mirror.linkerd.io/federated"
 SELECTORS = ("selector", "remoteDiscoverySelector", "federatedServiceSelector")
@@ -23,6 +32,7 @@ NUMBERS_AS_TEXT = ("gatewayPort", "probeSpec.port", "probeSpec.failureThreshold"
 GENERATE = "generate the Link and its Secret with `linkerd multicluster link-gen` against the target cluster"
 
 
+@lint_rule(REJECTED, NOT_MIRRORED, kinds=[(GROUP, "Link")])
 def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
     spec = link.get("spec") or {}
 
@@ -55,6 +65,7 @@ def _selects(selector: Object | None) -> bool:
     return bool(selector and (selector.get("matchLabels") or selector.get("matchExpressions")))
 
 
+@lint_rule(NOT_MIRRORED, kinds=[("", "Service")])
 def export_mistakes(service: Object, _: Scope) -> Iterator[Finding]:
     annotations = service["metadata"].get("annotations") or {}
     for key in (key for key in (EXPORTED, FEDERATED) if key in annotations and key not in labels_of(service)):

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
-from pytest_k8sha.systems.linkerd.mistakes import IGNORED_SETTING, INEFFECTIVE_POLICY, REJECTED
+from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY
 
 if TYPE_CHECKING:
@@ -20,6 +21,23 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
+
+ANNOTATED = (("", "Namespace"), ("", "Pod"), ("apps", "Deployment"), ("apps", "StatefulSet"), ("apps", "DaemonSet"))
+
+INEFFECTIVE_POLICY = Rule(
+    "LNT-042",
+    "warning",
+    "A Linkerd policy that does not apply",
+    "The port keeps the default policy, or the intended clients are refused.",
+    "make the Server, its pods and its authorizations agree",
+)
+IGNORED_SETTING = Rule(
+    "LNT-044",
+    "warning",
+    "A Linkerd annotation that has no effect",
+    "The pods run without a proxy, or with another inbound policy than intended.",
+    "annotate the pod template or the namespace with a valid value",
+)
 
 GROUP, GATEWAY_API = "policy.linkerd.io", "gateway.networking.k8s.io"
 INJECT = "linkerd.io/inject"
@@ -73,6 +91,7 @@ def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]
         yield INEFFECTIVE_POLICY.failed("unknown-port", at / "port", message, remedy)
 
 
+@lint_rule(REJECTED, kinds=[(GROUP, "AuthorizationPolicy")])
 def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
     spec, at = policy["spec"], FieldPath(policy, ("spec",))
     target, references = spec["targetRef"], spec.get("requiredAuthenticationRefs")
@@ -96,12 +115,14 @@ def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
         yield REJECTED.failed("several-authentications", at, message, remedy)
 
 
+@lint_rule(REJECTED, kinds=[(GROUP, "MeshTLSAuthentication")])
 def identity_mistakes(authentication: Object, _: Scope) -> Iterator[Finding]:
     at = FieldPath(authentication, ("spec", "identityRefs"))
     for index, reference in enumerate(authentication["spec"].get("identityRefs") or ()):
         yield from _unsupported(reference, at / index, (AUTHENTICATIONS[0], TARGETS[0]))
 
 
+@lint_rule(REJECTED, kinds=[(GROUP, "NetworkAuthentication"), (GROUP, "ServerAuthorization")])
 def network_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     """Checks a NetworkAuthentication or a ServerAuthorization."""
     path = ("spec", "client") if obj["kind"] == "ServerAuthorization" else ("spec",)
@@ -120,6 +141,7 @@ def network_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
             yield REJECTED.failed("invalid-exception", at / "networks" / index, message, "correct or remove it")
 
 
+@lint_rule(IGNORED_SETTING, kinds=ANNOTATED)
 def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     """The injector reads the annotations of a pod and of its namespace, but not those of the pod's workload."""
     path = () if obj["kind"] in {"Namespace", "Pod"} else ("spec", "template")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.units import duration
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
@@ -67,6 +68,7 @@ def _is_service(reference: Object, default_kind: str) -> bool:
     return reference.get("kind", default_kind) == "Service" and reference.get("group", "") in {"", "core"}
 
 
+@lint_rule(REJECTED, INEFFECTIVE_ROUTE, kinds=[PROFILE, ROUTE])
 def traffic_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     for group in backends(obj):
         yield from _backend_mistakes(obj, group, scope)

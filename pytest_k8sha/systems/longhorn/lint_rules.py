@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -43,6 +44,7 @@ backupTargetName fromBackup encrypted migratable dataEngine disableRevisionCount
 _SHARED_NODE = "lets all replicas of a volume be on one node"
 
 
+@lint_rule(IGNORED, STORAGE, kinds=[("", "ConfigMap")])
 def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
     if config_map["metadata"]["name"] != SETTINGS:
         return
@@ -72,6 +74,7 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
             yield STORAGE.failed("replicas-may-share-node", location, f"{name} {_SHARED_NODE}", 'set it to "false"')
 
 
+@lint_rule(IGNORED, STORAGE, kinds=[("storage.k8s.io", "StorageClass")])
 def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
     if storage_class["provisioner"] != "driver.longhorn.io":
         return
@@ -103,6 +106,7 @@ def _has_settings(scope: Scope) -> bool:
     return any(obj["metadata"]["name"] == SETTINGS for obj in scope.objects("", "ConfigMap"))
 
 
+@lint_rule(INCOMPLETE_BACKUP, kinds=[("longhorn.io", "RecurringJob")])
 def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
     if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(scope):
         return
@@ -116,12 +120,4 @@ def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
         yield INCOMPLETE_BACKUP.failed("no-backup-target", FieldPath(job, ("spec", "task")), message, remedy)
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            ("", "ConfigMap"): _settings,
-            ("storage.k8s.io", "StorageClass"): _storage_class,
-            ("longhorn.io", "RecurringJob"): _recurring_job,
-        }
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.address_ranges import AddressRange
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -61,6 +62,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
         yield POOL.failed("not-advertised", at, message, "add it to ipAddressPools of an advertisement", "warning")
 
 
+@lint_rule(RANGES, POOL, kinds=[(GROUP, "IPAddressPool")])
 def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     yield from pool_mistakes(pool, scope)
     at, neighbours = FieldPath(pool, ("spec", "addresses")), address_ranges.manifest_reader(scope.objects)
@@ -72,6 +74,7 @@ def _annotation(service: Object, name: str) -> str:
     return next(filter(None, (annotations_of(service).get(prefix + name) for prefix in PREFIXES)), "")
 
 
+@lint_rule(POOL, kinds=[("", "Service")])
 def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     """The manifests may have only some of the pools, so a request that fits none is a warning."""
     pools = {name_of(pool): pool for pool in scope.objects(GROUP, "IPAddressPool")}
@@ -104,4 +107,4 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
             yield POOL.failed("address-outside-pools", at, message, "request an address of a pool", "warning")
 
 
-LINT_RULES = [LintRules(objects={(GROUP, "IPAddressPool"): _pool, ("", "Service"): service_mistakes})]
+LINT_RULES = [LintRules.of(__name__)]

@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Image, LintRules
@@ -17,13 +18,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
+_SERVER = Image(repositories=("minio/minio", "quay.io/minio/minio"), programs=("mc",), variables=r"(MINIO|MC)_\w+")
+_CLIENT = Image(repositories=("minio/mc", "quay.io/minio/mc"), programs=("mc",))
+
 REMOVED_IMAGE = Rule(
     "LNT-106",
     "warning",
     "An image that its registry no longer has",
     "The pod runs only on nodes that have cached the image, so it cannot start on a new node.",
     "copy the image to your own registry",
-    page="docs/lint.md#rules-by-system",
 )
 _DOCKER_HUB = re.compile(r"(?:(?:index\.|registry-1\.)?docker\.io/)?(minio/(?:minio|mc))(?:[:@]|$)")
 
@@ -37,14 +40,12 @@ def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
         yield REMOVED_IMAGE.failed("image-removed", at, message, remedy)
 
 
-def _image(container: Container) -> Iterator[Finding]:
-    return _removed_image(container.image, container.location / "image")
-
-
+@lint_rule(REMOVED_IMAGE, kinds=[("minio.min.io", "Tenant")])
 def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
     return _removed_image(value_at(tenant, "spec.image") or "", FieldPath(tenant, ("spec", "image")))
 
 
+@lint_rule(DATA_DIRECTORY, REPLICATION, MEMBERS, images=_SERVER.repositories)
 def _servers(container: Container) -> Iterator[Finding]:
     pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
     line = " ".join([*container.argv, container.constants.get("MINIO_VOLUMES", "")])
@@ -101,11 +102,9 @@ def _quorum_probes(container: Container, service_name: str) -> Iterator[Finding]
         yield MEMBERS.failed("probe-needs-quorum", container.location / probe, message, "probe /minio/health/ready")
 
 
-_IMAGE = Image(
-    repositories=("minio/minio", "quay.io/minio/minio"),
-    programs=("mc",),
-    variables=r"(MINIO|MC)_\w+",
-    rules=(_servers, _image),
-)
-_CLIENT = Image(repositories=("minio/mc", "quay.io/minio/mc"), programs=("mc",), rules=(_image,))
-LINT_RULES = [LintRules(images=(_IMAGE, _CLIENT), objects={("minio.min.io", "Tenant"): _tenant})]
+@lint_rule(REMOVED_IMAGE, images=[*_SERVER.repositories, *_CLIENT.repositories])
+def _image(container: Container) -> Iterator[Finding]:
+    return _removed_image(container.image, container.location / "image")
+
+
+LINT_RULES = [LintRules.of(__name__, images=[_SERVER, _CLIENT])]

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.shell import Command
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 
@@ -32,6 +33,7 @@ def _data_directory(container: Container) -> str | None:
     return None if re.search(r"--config| -f", " ".join(command.arguments)) else command.option("--dbpath") or "/data/db"
 
 
+@lint_rule(MEMBERS, images=["mongo"])
 def _key_file(server: Container) -> Iterator[Finding]:
     """The files of a Secret belong to root, and the entrypoint runs the server as another user."""
     path = Command(["mongod", *server.argv]).option("--keyFile") if server_of(server) else ""
@@ -52,6 +54,7 @@ def _key_file(server: Container) -> Iterator[Finding]:
     yield MEMBERS.failed("key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY)
 
 
+@lint_rule(FORBIDDEN, VERSIONS, images=["mongo"])
 def _sidecar(server: Container) -> Iterator[Finding]:
     for sidecar in (other for other in server.pod.containers if other.repository == SIDECAR and not server.is_init):
         if server.version >= (5, 1):
@@ -73,19 +76,12 @@ _SERVER = Server(
     config_files={r"mongo(d|db)?\.conf": "add --config {path} to args"},
     replication="replSet|--config| -f|shardsvr",
 )
-LINT_RULES = [
-    LintRules(
-        programs=PROGRAMS,
-        images=(
-            Image(
-                repositories=("mongo",),
-                programs=PROGRAMS,
-                lacks=_lacks,
-                variables="MONGO_(MAJOR|VERSION|PACKAGE|REPO)",
-                server=_SERVER,
-                rules=(_key_file, _sidecar),
-            ),
-        ),
-        dumps=(Dump(programs=("mongodump",), output=("-o", "--out", "--archive")),),
-    )
-]
+_IMAGE = Image(
+    repositories=("mongo",),
+    programs=PROGRAMS,
+    lacks=_lacks,
+    variables="MONGO_(MAJOR|VERSION|PACKAGE|REPO)",
+    server=_SERVER,
+)
+_DUMP = Dump(programs=("mongodump",), output=("-o", "--out", "--archive"))
+LINT_RULES = [LintRules.of(__name__, programs=PROGRAMS, images=[_IMAGE], dumps=(_DUMP,))]

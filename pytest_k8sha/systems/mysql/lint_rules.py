@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.servers import has_unseen_init_scripts
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, server_of
 
@@ -43,6 +44,7 @@ def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
         yield "no-routines", "by default, the dump omits stored routines and events", "add --routines --events"
 
 
+@lint_rule(REPLICATION, VERSIONS, images=["mysql", "mariadb"])
 def _replicas(server: Container) -> Iterator[Finding]:
     if not server_of(server):
         return
@@ -83,7 +85,10 @@ _SERVER = Server(
     replication="server.id|wsrep|replica|(master|source)_host|ndb",
 )
 _IMAGE = Image(
-    repositories=(), programs=PROGRAMS, variables=r"M\w+_(MAJOR|VERSION)", server=_SERVER, rules=(_replicas,)
+    repositories=(),
+    programs=PROGRAMS,
+    variables=r"M\w+_(MAJOR|VERSION)",
+    server=_SERVER,
 )
 _IMAGES = (
     replace(_IMAGE, repositories=("mysql",), programs=(*RENAMED,), lacks=_mysql_lacks),
@@ -97,4 +102,4 @@ _DUMP = Dump(
     host=("-h", "--host", "$MYSQL_HOST"),
     advice=_advice,
 )
-LINT_RULES = [LintRules(programs=PROGRAMS, images=_IMAGES, dumps=(_DUMP,))]
+LINT_RULES = [LintRules.of(__name__, programs=PROGRAMS, images=_IMAGES, dumps=(_DUMP,))]

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 
@@ -25,7 +26,6 @@ CLOSED_PORT = Rule(
     "A Service whose target port is closed",
     "Every connection to the Service is refused.",
     "set targetPort to 80, or mount a configuration that listens on the port",
-    page="docs/lint.md#rules-by-system",
 )
 UNKNOWN_ANNOTATION = Rule(
     "LNT-105",
@@ -33,7 +33,6 @@ UNKNOWN_ANNOTATION = Rule(
     "An annotation that ingress-nginx does not have",
     "The controller ignores it without an event, so requests are not treated as written.",
     "correct or remove the annotation",
-    page="docs/lint.md#rules-by-system",
 )
 PREFIX = "nginx.ingress.kubernetes.io/"
 
@@ -52,6 +51,7 @@ def _unconfigured_pods(scope: Scope) -> list[Pod]:
     return list(filter(_has_default_configuration, scope.pods))
 
 
+@lint_rule(CLOSED_PORT, kinds=[("", "Service")])
 def _service(service: Object, scope: Scope) -> Iterator[Finding]:
     """``containerPort`` does not change the port on which a program listens."""
     targets = {port.get("targetPort", port["port"]) for port in value_at(service, "spec.ports") or []}
@@ -73,6 +73,7 @@ def _annotations() -> list[str]:
     return Path(__file__).with_name("annotations.txt").read_text().split()
 
 
+@lint_rule(UNKNOWN_ANNOTATION, kinds=[("networking.k8s.io", "Ingress")])
 def _ingress(ingress: Object, _: Scope) -> Iterator[Finding]:
     for key in annotations_of(ingress):
         if not key.startswith(PREFIX) or (name := key.removeprefix(PREFIX)) in _annotations():
@@ -87,4 +88,4 @@ def _ingress(ingress: Object, _: Scope) -> Iterator[Finding]:
         yield UNKNOWN_ANNOTATION.failed(f"unknown-annotation:{name}", at, message, remedy)
 
 
-LINT_RULES = [LintRules(objects={("", "Service"): _service, ("networking.k8s.io", "Ingress"): _ingress})]
+LINT_RULES = [LintRules.of(__name__)]

@@ -6,6 +6,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -22,6 +23,7 @@ LOST = (f"{CLUSTER}/unreachable", f"{CLUSTER}/unavailable")
 """The taints that the hub puts on a lost cluster."""
 
 
+@lint_rule(NOT_PLACED, NO_FAILOVER, kinds=[(CLUSTER, "Placement")])
 def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
     bound = scope.by_name(CLUSTER, "ManagedClusterSetBinding", obj["metadata"]["namespace"])
@@ -38,12 +40,14 @@ def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
             )
 
 
+@lint_rule(REJECTED, kinds=[(CLUSTER, "ManagedClusterSetBinding")])
 def binding(obj: Object, _: Scope) -> Iterator[Finding]:
     if (cluster_set := value_at(obj, "spec.clusterSet")) and cluster_set != name_of(obj):
         message = "the webhook rejects it: its name differs from spec.clusterSet"
         yield REJECTED.failed("binding-name", FieldPath(obj, ("metadata", "name")), message, f"name it {cluster_set}")
 
 
+@lint_rule(REJECTED, kinds=[(WORK, "ManifestWork"), (WORK, "ManifestWorkReplicaSet")])
 def work(obj: Object, _: Scope) -> Iterator[Finding]:
     path = ("spec",) if obj["kind"] == "ManifestWork" else ("spec", "manifestWorkTemplate")
     spec, at = value_at(obj, ".".join(path)) or {}, FieldPath(obj, path)
@@ -65,10 +69,5 @@ def work(obj: Object, _: Scope) -> Iterator[Finding]:
             )
 
 
-RULES = {
-    (CLUSTER, "Placement"): placement,
-    (CLUSTER, "ManagedClusterSetBinding"): binding,
-    (WORK, "ManifestWork"): work,
-    (WORK, "ManifestWorkReplicaSet"): work,
-}
-LINT_RULES = [LintRules(objects=RULES)]
+LINT_RULES = [LintRules.of(__name__)]
+RULES = LINT_RULES[0].objects

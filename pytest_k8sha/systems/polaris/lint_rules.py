@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
@@ -144,6 +145,7 @@ def _gaps(container: Container, config: Object, at: FieldPath, text: str) -> Ite
             return
 
 
+@lint_rule(POLICY_GAP, kinds=[("admissionregistration.k8s.io", "ValidatingWebhookConfiguration")])
 def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Finding]:
     """Polaris skips a pod whose owner exists and has the same containers, so it must see each kind of owner."""
     for index, webhook in enumerate(configuration.get("webhooks") or []):
@@ -160,16 +162,10 @@ def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Finding]:
             )
 
 
+@lint_rule(POLICY_NOT_LOADED, POLICY_GAP, kinds=[("apps", "Deployment")])
 def _deployment(deployment: Object, scope: Scope) -> Iterator[Finding]:
     for container in webhooks_of(deployment, scope):
         yield from container_mistakes(container)
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            ("apps", "Deployment"): _deployment,
-            ("admissionregistration.k8s.io", "ValidatingWebhookConfiguration"): registration_mistakes,
-        }
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

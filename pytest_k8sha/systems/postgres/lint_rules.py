@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.pods import NEWEST
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 
@@ -36,6 +37,7 @@ def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None
     return (mount.name, normpath(join(mount.sub_path, relpath(path, mount.path)))) if mount and path else None
 
 
+@lint_rule(DATA_DIRECTORY, REPLICATION, images=["postgres"])
 def _replicas(server: Container) -> Iterator[Finding]:
     for init in server.pod.containers if server_of(server) else ():
         for command in init.scripts[0].runs("pg_basebackup") if init.is_init and init.argv else ():
@@ -88,7 +90,6 @@ _IMAGE = Image(
     lacks=lambda container: base_lacks(container, alpine_has_bash=True),
     variables="PGDATA|PG_MAJOR|PG_VERSION",
     server=_SERVER,
-    rules=(_replicas,),
 )
 _DUMP = Dump(programs=("pg_dump", "pg_dumpall"), output=("-f", "--file"), host=("-h", "--host", "$PGHOST"))
-LINT_RULES = [LintRules(programs=PROGRAMS, images=(_IMAGE,), dumps=(_DUMP,))]
+LINT_RULES = [LintRules.of(__name__, programs=PROGRAMS, images=(_IMAGE,), dumps=(_DUMP,))]

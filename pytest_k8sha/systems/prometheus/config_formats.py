@@ -5,8 +5,19 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
-from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, INVALID_RULE
+from pytest_k8sha.systems.prometheus.mistakes import (
+    ALWAYS,
+    EMPTY_LABEL,
+    INVALID_CONFIGURATION,
+    INVALID_RULE,
+    NEVER,
+    NOT_ANALYZED,
+    UNRELIABLE,
+    UNUSED,
+    WRONG_DATA,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -15,20 +26,22 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
+_RULE_FILE = ConfigFormat(is_rule_file, invalid=INVALID_RULE, name="a rule file of Prometheus")
+_CONFIGURATION = ConfigFormat(is_configuration, invalid=INVALID_CONFIGURATION, name="prometheus.yml")
 
+
+@lint_rule(INVALID_RULE, NEVER, ALWAYS, UNRELIABLE, EMPTY_LABEL, NOT_ANALYZED, files=_RULE_FILE)
 def _rule_file(at: FieldPath, scope: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import rule_groups
 
     return rule_groups.mistakes_of(at.obj, at, scope)
 
 
+@lint_rule(INVALID_CONFIGURATION, WRONG_DATA, UNUSED, files=_CONFIGURATION)
 def _configuration(at: FieldPath, _: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import scrape_rules
 
     return scrape_rules.mistakes_of(at.obj, at)
 
 
-CONFIG_FORMATS = [
-    ConfigFormat(is_rule_file, _rule_file, INVALID_RULE),
-    ConfigFormat(is_configuration, _configuration, INVALID_CONFIGURATION),
-]
+CONFIG_FORMATS = formats_in(__name__)

@@ -4,8 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.prometheus import GROUP
+from pytest_k8sha.systems.prometheus.mistakes import (
+    ALWAYS,
+    EMPTY_LABEL,
+    INVALID_CONFIGURATION,
+    INVALID_RULE,
+    NEVER,
+    NOT_ANALYZED,
+    UNRELIABLE,
+    UNUSED,
+    WRONG_DATA,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -14,7 +26,21 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
+_KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")
 
+
+@lint_rule(
+    INVALID_RULE,
+    NEVER,
+    ALWAYS,
+    UNRELIABLE,
+    EMPTY_LABEL,
+    INVALID_CONFIGURATION,
+    WRONG_DATA,
+    UNUSED,
+    NOT_ANALYZED,
+    kinds=[(GROUP, kind) for kind in _KINDS],
+)
 def _mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import operator_rules as rules  # loads the PromQL parser
 
@@ -25,6 +51,4 @@ def _mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
         yield from rules.selection(obj, scope)
 
 
-_KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")
-
-LINT_RULES = [LintRules(objects={(GROUP, kind): _mistakes for kind in _KINDS})]
+LINT_RULES = [LintRules.of(__name__)]

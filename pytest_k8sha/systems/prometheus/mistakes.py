@@ -4,7 +4,6 @@ import re
 
 from pytest_k8sha.rules.lint.engine.finding import Rule
 
-PAGE = "docs/monitoring.md#what-does-the-linter-find"
 OTHER_CLUSTER = re.compile(r"[\w.-]+\.svc\.[\w.-]+\.global(?=:|$)")
 """The name of a Service in another cluster, which only a DNS server with a custom zone resolves."""
 
@@ -14,7 +13,6 @@ INVALID_RULE = Rule(
     "An alerting or recording rule that Prometheus rejects",
     "One invalid rule keeps all rules of its file or PrometheusRule from being loaded.",
     "correct the rule",
-    page=PAGE,
 )
 NEVER = Rule(
     "LNT-066",
@@ -22,7 +20,6 @@ NEVER = Rule(
     "An expression that can never return a series",
     "The rule is loaded and healthy, but its alert never fires.",
     "correct the expression",
-    page=PAGE,
 )
 ALWAYS = Rule(
     "LNT-067",
@@ -30,7 +27,6 @@ ALWAYS = Rule(
     "An alert that fires when nothing is wrong",
     "People silence or ignore it, and then miss the outage.",
     "select only the series that show a problem",
-    page=PAGE,
 )
 UNRELIABLE = Rule(
     "LNT-068",
@@ -38,7 +34,6 @@ UNRELIABLE = Rule(
     "A rule that misses some of the problems that it watches for",
     "It works in a test, and stays silent in an outage.",
     "correct the rule",
-    page=PAGE,
 )
 EMPTY_LABEL = Rule(
     "LNT-069",
@@ -46,7 +41,6 @@ EMPTY_LABEL = Rule(
     "A template that names a label that the alert does not have",
     "The notification does not say which cluster or object is affected.",
     "keep the label in the expression, or remove it from the template",
-    page=PAGE,
 )
 INVALID_CONFIGURATION = Rule(
     "LNT-070",
@@ -54,7 +48,6 @@ INVALID_CONFIGURATION = Rule(
     "A configuration that Prometheus or its operator rejects",
     "Prometheus does not start, or keeps its previous configuration.",
     "correct the field",
-    page=PAGE,
 )
 WRONG_DATA = Rule(
     "LNT-071",
@@ -62,7 +55,6 @@ WRONG_DATA = Rule(
     "A scrape job or remote read that gets no data, or the wrong data",
     "Queries and alerts do not see the cluster that they are meant to watch.",
     "correct the job",
-    page=PAGE,
 )
 UNUSED = Rule(
     "LNT-072",
@@ -70,7 +62,6 @@ UNUSED = Rule(
     "A rule or monitor that has no effect",
     "The API server accepts it, but nothing is scraped, evaluated or sent.",
     "make the labels, selectors and ports agree",
-    page=PAGE,
 )
 NOT_ANALYZED = Rule(
     "LNT-073",
@@ -78,5 +69,4 @@ NOT_ANALYZED = Rule(
     "An expression that the linter cannot parse, but that may be valid",
     "No rule was applied to it.",
     "check it with promtool check rules",
-    page=PAGE,
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 _SUBJECTS = (("userName", "userPrincipalName"), ("groupName", "groupPrincipalName"), ("serviceAccount",))
 
 
+@lint_rule(HIERARCHY, kinds=[("", "Namespace")])
 def _namespace(namespace: Object, _: Scope) -> Iterator[Finding]:
     if PROJECT not in {*annotations_of(namespace), *labels_of(namespace)}:
         return
@@ -33,6 +35,7 @@ def _namespace(namespace: Object, _: Scope) -> Iterator[Finding]:
         yield HIERARCHY.failed(problem.code, at, str(problem), problem.remedy, "warning")
 
 
+@lint_rule(HIERARCHY, kinds=[(GROUP, "ProjectRoleTemplateBinding")])
 def _member(binding: Object, _: Scope) -> Iterator[Finding]:
     project = binding.get("projectName", "")
     if "$" not in project and not all(project.partition(":")):
@@ -46,4 +49,4 @@ def _member(binding: Object, _: Scope) -> Iterator[Finding]:
         yield HIERARCHY.failed("not-one-subject", at, message, "write one binding for each subject")
 
 
-LINT_RULES = [LintRules(objects={("", "Namespace"): _namespace, (GROUP, "ProjectRoleTemplateBinding"): _member})]
+LINT_RULES = [LintRules.of(__name__)]

@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -22,6 +23,7 @@ OLDEST_CEPH = 19
 """The oldest major version that the newest supported Rook runs."""
 
 
+@lint_rule(IGNORED, VERSIONS, kinds=[(GROUP, "CephCluster")])
 def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
     at = FieldPath(cluster, ("spec",))
     if "pgHealthCheckTimeout" in (value_at(cluster, "spec.disruptionManagement") or {}):
@@ -40,6 +42,7 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
         yield VERSIONS.failed("old-ceph", at / "cephVersion" / "image", message, remedy, "warning")
 
 
+@lint_rule(STORAGE, kinds=[(GROUP, "CephBlockPool")])
 def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     """Compares the hosts that a pool needs with those of a cluster that lists its nodes."""
     spec = pool.get("spec") or {}
@@ -57,6 +60,7 @@ def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
             )
 
 
+@lint_rule(STORAGE, kinds=[("storage.k8s.io", "StorageClass")])
 def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
     if not storage_class["provisioner"].endswith(".rbd.csi.ceph.com"):  # Rook puts its operator's namespace first
         return
@@ -73,12 +77,4 @@ def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
         yield STORAGE.failed("unknown-pool", at / "pool", message, f"write one of {', '.join(sorted(by_name))}")
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            (GROUP, "CephCluster"): _cluster,
-            (GROUP, "CephBlockPool"): _pool,
-            ("storage.k8s.io", "StorageClass"): _storage_class,
-        }
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

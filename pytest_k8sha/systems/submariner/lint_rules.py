@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import RANGES
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 
+@lint_rule(RANGES, kinds=[(GROUP, "Cluster")])
 def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Finding]:
     """Compares a Cluster with those before it in its namespace."""
     for name, other in scope.by_name(GROUP, "Cluster", cluster["metadata"]["namespace"]).items():
@@ -33,4 +35,4 @@ def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Finding]:
             )
 
 
-LINT_RULES = [LintRules(objects={(GROUP, "Cluster"): cluster_mistakes})]
+LINT_RULES = [LintRules.of(__name__)]

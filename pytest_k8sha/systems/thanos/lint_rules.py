@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core import durations
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import Image, LintRules
-from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER, PAGE
+from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
@@ -19,13 +20,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
+_IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"))
+
 DOES_NOT_START = Rule(
     "LNT-074",
     "error",
     "Flags with which a component of Thanos does not start",
     "The container exits at once.",
     "correct the flags",
-    page=PAGE,
 )
 INCOMPLETE = Rule(
     "LNT-075",
@@ -33,7 +35,6 @@ INCOMPLETE = Rule(
     "Flags with which Thanos omits, duplicates or damages data",
     "Queries succeed, but their results are wrong.",
     "correct the flags",
-    page=PAGE,
 )
 
 REMOVED_IN = (0, 38)
@@ -77,6 +78,7 @@ def _command_line(container: Container) -> tuple[str, list[_Flag]]:
     return arguments[0][0], flags
 
 
+@lint_rule(DOES_NOT_START, INCOMPLETE, images=_IMAGE.repositories)
 def _mistakes(container: Container) -> Iterator[Finding]:
     command, flags = _command_line(container)
     names, at = {flag.name for flag in flags}, container.location / ("args" if "args" in container.spec else "command")
@@ -162,6 +164,4 @@ def _compact(container: Container, flags: list[_Flag], at: FieldPath) -> Iterato
             yield DOES_NOT_START.failed("retention-too-short", flag.at, message, remedy)
 
 
-_IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"), rules=(_mistakes,))
-
-LINT_RULES = [LintRules(images=(_IMAGE,))]
+LINT_RULES = [LintRules.of(__name__, images=[_IMAGE])]

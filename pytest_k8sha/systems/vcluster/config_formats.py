@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
@@ -14,10 +16,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
+_VALUES = ConfigFormat(values.are_in, invalid=values.INVALID, name="the values of vcluster")
 
+
+@lint_rule(values.INVALID, NOT_CONFINED, files=_VALUES)
 def _mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     if at.node and values.recognizes(at.node):
         yield from values.mistakes(at.node)
 
 
-CONFIG_FORMATS = [ConfigFormat(values.are_in, _mistakes, values.INVALID)]
+CONFIG_FORMATS = formats_in(__name__)

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.documents import TWICE
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, moved, source_of
-from pytest_k8sha.rules.lint.guest_rules import PAGE, at
+from pytest_k8sha.rules.lint.guest_rules import at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.vcluster import values
@@ -28,7 +29,6 @@ HOST_POLICY = Rule(
     "A NetworkPolicy that blocks a vcluster, or does not isolate it",
     "The control plane cannot sync, the guest's pods lose their API or DNS, or they reach other tenants.",
     "let the chart create the policies with policies.networkPolicy.enabled: true",
-    page=PAGE,
 )
 NO_MATCH = Rule(
     "LNT-093",
@@ -36,11 +36,11 @@ NO_MATCH = Rule(
     "A selector or port that vcluster's objects do not have",
     "The policy or the monitor applies to nothing.",
     "select app: vcluster and release: NAME",
-    page=PAGE,
 )
 _POLICIES = ("networking.k8s.io", "NetworkPolicy")
 
 
+@lint_rule(IGNORED, values.INVALID, kinds=[("", "ConfigMap")])
 def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
     """Finds settings that are named like vcluster's configuration, but are not files, and are not used by a pod."""
     data, name = config_map.get("data") or {}, name_of(config_map)
@@ -86,6 +86,7 @@ def _selected_vcluster(obj: Object, path: str) -> dict[str, str]:
     return labels if re.fullmatch(r"(.+-)?vcluster", labels.get("app", "")) else {}
 
 
+@lint_rule(HOST_POLICY, NO_MATCH, kinds=[_POLICIES])
 def _network_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
     """Evaluates the policies of a namespace together, and reports at the first that has the control plane's labels."""
     namespace = obj["metadata"]["namespace"]
@@ -129,6 +130,7 @@ def _peers(obj: Object) -> Iterator[Finding]:
                 yield HOST_POLICY.failed("control-plane-open", location, message, remedy)
 
 
+@lint_rule(NO_MATCH, kinds=[("monitoring.coreos.com", "ServiceMonitor")])
 def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Finding]:
     if not _selected_vcluster(monitor, "spec.selector"):
         return
@@ -146,12 +148,4 @@ def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Finding]:
             yield NO_MATCH.failed("plain-http", location, message, remedy)
 
 
-LINT_RULES = [
-    LintRules(
-        objects={
-            ("", "ConfigMap"): _config_map,
-            _POLICIES: _network_policy,
-            ("monitoring.coreos.com", "ServiceMonitor"): _service_monitor,
-        }
-    )
-]
+LINT_RULES = [LintRules.of(__name__)]

@@ -12,7 +12,7 @@ from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.engine.structure import describe_type
-from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, PAGE
+from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -26,7 +26,6 @@ INVALID = Rule(
     "A value that vcluster rejects or ignores",
     "The installation fails, the control plane does not start, or it runs without the setting.",
     "write the value as the chart's values.schema.json describes it",
-    page=PAGE,
 )
 
 LEVELS = ("privileged", "baseline", "restricted")

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects, text
-from pytest_k8sha.rules.lint.containers.backups import script_mistakes
+from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
 from pytest_k8sha.rules.lint.containers.pods import script_of
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -33,6 +34,7 @@ def _pods(scope: Scope, *filters: Object) -> list[Pod]:
     return [pod for pod in scope.pods if not pod.is_job and all(includes(entry, pod.namespace) for entry in filters)]
 
 
+@lint_rule(HIDDEN_FAILURE, INCOMPLETE_BACKUP, kinds=[("velero.io", "Schedule")])
 def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
     template, at = value_at(schedule, "spec.template") or {}, FieldPath(schedule, ("spec", "template"))
     if selector := template.get("labelSelector"):
@@ -69,4 +71,4 @@ def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
                     )
 
 
-LINT_RULES = [LintRules(objects={("velero.io", "Schedule"): _schedule})]
+LINT_RULES = [LintRules.of(__name__)]

@@ -9,7 +9,8 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.scripts import option_state
 from pytest_k8sha.rules.lint.containers.shell import Command
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import catalogue
 
 if TYPE_CHECKING:
@@ -19,6 +20,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.system_rules import Dump
+
+HIDDEN_FAILURE = Rule(
+    "LNT-005",
+    "error",
+    "A script that reports a failed backup as a success",
+    "The Job completes, no alert fires, and an empty or truncated dump replaces a good one.",
+    "run the script with bash, and start it with set -eo pipefail",
+)
 
 _HARMLESS = frozenset({"echo", "printf", "true", ":", "date", "sleep", "find"})
 """Programs that succeed whether or not the dump did."""
@@ -55,7 +64,7 @@ def script_mistakes(script: Script) -> Iterator[Finding]:
     is_guarded = verifies or _may_be_on(script, "", "pipefail")
     for command, inner, _ in dumps:
         if command.operator == "|" and command.next and not is_guarded:
-            yield mistakes.HIDDEN_FAILURE.failed(
+            yield HIDDEN_FAILURE.failed(
                 "no-pipefail",
                 script.at(command),
                 f"{inner.program} is piped without pipefail: if it fails, the pipe still succeeds with an empty or "
@@ -110,9 +119,10 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Finding 
     outcome = "succeeds" if certain else "may succeed"
     message = f"if {program} fails, the script continues and {outcome}: {cause}"
     severity: Severity = "error" if certain and last.operator == ";" else "warning"
-    return mistakes.HIDDEN_FAILURE.failed("failure-ignored", script.at(command), message, remedy, severity)
+    return HIDDEN_FAILURE.failed("failure-ignored", script.at(command), message, remedy, severity)
 
 
+@lint_rule(HIDDEN_FAILURE, mistakes.ENDLESS, mistakes.INCOMPLETE_BACKUP, images=ALL_IMAGES)
 def backup_jobs(container: Container) -> Iterator[Finding]:
     """Checks the command of a container that runs to completion."""
     pod = container.pod

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import REFERENCE
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.objects import REFUSED
 
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 
+@lint_rule(REFUSED, images=ALL_IMAGES)
 def bidirectional_mounts(container: Container) -> Iterator[Finding]:
     for index, mount in enumerate(container.spec.get("volumeMounts") or []):
         is_privileged = value_at(container.spec, "securityContext.privileged")
@@ -29,6 +31,7 @@ def bidirectional_mounts(container: Container) -> Iterator[Finding]:
             )
 
 
+@lint_rule(NOT_EXPANDED, images=ALL_IMAGES)
 def missing_optional_keys(container: Container) -> Iterator[Finding]:
     """A variable whose optional key is missing is not set, and a reference to it stays as it is."""
     for field in ("command", "args"):
@@ -47,6 +50,3 @@ def missing_optional_keys(container: Container) -> Iterator[Finding]:
                         f"ConfigMap {source['name']} has no key {source['key']}, so $({name}) is passed as text",
                         f"add the key {source['key']} to the ConfigMap, or remove the argument",
                     )
-
-
-RULES = (bidirectional_mounts, missing_optional_keys)

@@ -6,7 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.pods import SHELLS
-from pytest_k8sha.rules.lint.federation import BLIND_CHECK
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.system_rules import image_of
 
@@ -17,12 +18,21 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
 
+BLIND_CHECK = Rule(
+    "LNT-025",
+    "error",
+    "A health check script that cannot report a failure",
+    "The Job completes and no alert is sent, whatever the state of the clusters.",
+    "make the script exit with an error when a check fails",
+)
+
 _ESCAPED_LIST = re.compile(r"^[ \t]*for \w+ in (\\\$\{?\w+)", re.MULTILINE)
 _ESCAPED_TEST = re.compile(r"^[ \t]*(?:if|while|until) \[\[? +(\\\$[?\w]+) +-(?:eq|ne|gt|ge|lt|le) ", re.MULTILINE)
 _API_HEALTH = re.compile(r":6443/(?:healthz|livez|readyz)$")
 _PRINTS = frozenset({"echo", "printf", "true", ":"})
 
 
+@lint_rule(NOT_EXPANDED, images=ALL_IMAGES)
 def escaped_variables(container: Container) -> Iterator[Finding]:
     """``\\$NAME`` is left over from a here-document that once wrote the manifest. A script that passes text to another
     shell needs such escapes."""
@@ -42,6 +52,7 @@ def escaped_variables(container: Container) -> Iterator[Finding]:
                     )
 
 
+@lint_rule(BLIND_CHECK, images=ALL_IMAGES)
 def lost_statuses(container: Container) -> Iterator[Finding]:
     """``$?`` is tested after a command that always succeeds."""
     for script in container.scripts:
@@ -63,6 +74,7 @@ def _hides_failure(last: Command, closing: Command) -> bool:
     return last.before == "||" and last.program in _PRINTS and not last.output and not in_branch
 
 
+@lint_rule(BLIND_CHECK, images=ALL_IMAGES)
 def misleading_requests(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         for command in script.runs("curl"):
@@ -91,6 +103,7 @@ def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
         )
 
 
+@lint_rule(BLIND_CHECK, images=ALL_IMAGES)
 def missing_contexts(container: Container) -> Iterator[Finding]:
     """A well-known image has no kubeconfig, and the service account's credentials have no context."""
     if image_of(container) is None or container.mounts or container.may_define("KUBECONFIG"):
@@ -105,6 +118,3 @@ def missing_contexts(container: Container) -> Iterator[Finding]:
                 "kubectl is given --context, but the container has no kubeconfig",
                 "mount a Secret with a kubeconfig that has the contexts, and set KUBECONFIG to its path",
             )
-
-
-RULES = (escaped_variables, lost_statuses, misleading_requests, missing_contexts)

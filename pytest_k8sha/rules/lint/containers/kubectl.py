@@ -6,6 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -14,6 +16,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
     from pytest_k8sha.rules.workloads.objects import Object
+
+CLEANUP = Rule(
+    "LNT-013",
+    "warning",
+    "A cleanup of snapshots that deletes too much, or frees nothing",
+    "It deletes the snapshots of other volumes, or the snapshots stay in the storage system.",
+    "select the snapshots by label, and use a class with deletionPolicy: Delete",
+)
 
 RBAC = "rbac.authorization.k8s.io"
 _VERBS = {"get": "get", "wait": "watch", "delete": "delete", "patch": "patch", "label": "patch", "annotate": "patch"}
@@ -50,6 +60,7 @@ def _operands(command: Command) -> list[str]:
     return [argument for previous, argument in pairs if not argument.startswith("-") and previous not in _WITH_VALUE]
 
 
+@lint_rule(mistakes.FORBIDDEN, images=ALL_IMAGES)
 def permissions(container: Container) -> Iterator[Finding]:
     """Only resources that a bound role names are judged, since other manifests may grant the rest."""
     calls = [(script, command) for script in container.scripts for command in script.runs("kubectl")]
@@ -76,6 +87,7 @@ def permissions(container: Container) -> Iterator[Finding]:
             )
 
 
+@lint_rule(CLEANUP, images=ALL_IMAGES)
 def snapshot_cleanup(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         for command in script.runs("kubectl"):
@@ -87,7 +99,7 @@ def snapshot_cleanup(container: Container) -> Iterator[Finding]:
             filters = {step.program for step in pipeline[1:-1]} - {"head", "tail", "sort", "tac", "cut"}
             is_selective = command.option("-l", "--selector", "--field-selector") or "?(" in " ".join(command.argv)
             if prunes and not (filters or is_selective or any(names)):
-                yield mistakes.CLEANUP.failed(
+                yield CLEANUP.failed(
                     "prunes-all-snapshots",
                     script.at(command),
                     "the cleanup lists all VolumeSnapshots of the namespace, so it also deletes those of other volumes "
@@ -103,12 +115,9 @@ def _retained(container: Container, script: Script, command: Command) -> Iterato
     for snapshot_class in container.pod.scope.objects("snapshot.storage.k8s.io", "VolumeSnapshotClass"):
         name, retains = snapshot_class["metadata"]["name"], snapshot_class.get("deletionPolicy") == "Retain"
         if name in names and retains and "volumesnapshotcontent" not in script.text.lower():
-            yield mistakes.CLEANUP.failed(
+            yield CLEANUP.failed(
                 "snapshots-retained",
                 script.at(command),
                 f"the cleanup frees no storage, because VolumeSnapshotClass {name} has deletionPolicy: Retain",
                 "use a class with deletionPolicy: Delete, or expire the snapshots in the storage system",
             )
-
-
-RULES = (permissions, snapshot_cleanup)

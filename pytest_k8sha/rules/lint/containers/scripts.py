@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, SHELLS
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
+from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 
 if TYPE_CHECKING:
@@ -16,6 +18,28 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
+
+MISSING_PROGRAM = Rule(
+    "LNT-006",
+    "error",
+    "A program that the image does not contain",
+    "The script fails, or the probe never passes.",
+    "use an image that contains the program",
+)
+UNDEFINED = Rule(
+    "LNT-008",
+    "warning",
+    "A script that uses a variable that nothing defines",
+    "The shell replaces it with an empty string.",
+    "add the variable to the container's env",
+)
+LOGGED_SECRET = Rule(
+    "LNT-009",
+    "warning",
+    "A script that writes a password to its log",
+    "With set -x, the shell prints each command after it has expanded the variables.",
+    "remove -x",
+)
 
 _INSTALLS = re.compile(
     r"\b(?:apt(?:-get)?|apk|yum|(?:micro)?dnf|pip3?|dpkg|rpm|chmod|install|ln)\s|\balias \S+=|\bPATH="
@@ -33,6 +57,7 @@ _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KE
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 
 
+@lint_rule(MISSING_PROGRAM, images=ALL_IMAGES)
 def missing_programs(container: Container) -> Iterator[Finding]:
     """A well-known image runs a program that it does not have. Silent if anything may add programs."""
     image = image_of(container)
@@ -55,7 +80,7 @@ def missing_programs(container: Container) -> Iterator[Finding]:
                     uses[command.program] = script.at(command), certain and command.keyword != "elif"
         for program, (location, certain) in uses.items():
             remedy = f"run this step in a container whose image has {program}, or build an image that has it"
-            yield mistakes.MISSING_PROGRAM.failed(
+            yield MISSING_PROGRAM.failed(
                 f"missing-program:{program}",
                 location,
                 f"its {script.role} runs {program}, which the image {container.image} does not contain",
@@ -88,6 +113,7 @@ def _defines_or_tests(text: str, program: str) -> bool:
     return bool(re.search(rf"\b(?:command -v|which|type|hash|function) +{name}\b|\b{name} *\(\)", text))
 
 
+@lint_rule(mistakes.NOT_EXPANDED, images=ALL_IMAGES)
 def references(container: Container) -> Iterator[Finding]:
     """Kubernetes expands ``$(NAME)`` in a variable only from earlier variables, and in a probe only from literals."""
     earlier = set[str]()
@@ -134,6 +160,7 @@ def _without_shell(container: Container, script: Script) -> Iterator[Finding]:
     )
 
 
+@lint_rule(UNDEFINED, images=ALL_IMAGES)
 def undefined_variables(container: Container) -> Iterator[Finding]:
     """An unknown image may set any variable. There, only a variable that another container of the pod takes from a
     Secret is reported. A ``${NAME}`` outside a script shows that a deployment tool substitutes variables."""
@@ -156,7 +183,7 @@ def undefined_variables(container: Container) -> Iterator[Finding]:
                     continue
                 if (image and re.fullmatch(image.variables, name)) or _is_service_link(container, name):
                     continue
-                yield mistakes.UNDEFINED.failed(
+                yield UNDEFINED.failed(
                     f"undefined-variable:{name}",
                     script.at(command),
                     f"its {script.role} uses ${name}, which "
@@ -193,6 +220,7 @@ def option_state(arguments: Sequence[str], letter: str, name: str) -> bool | Non
     return state
 
 
+@lint_rule(LOGGED_SECRET, images=ALL_IMAGES)
 def logged_secrets(container: Container) -> Iterator[Finding]:
     """The output of probes and hooks does not go to the log."""
     for script in container.scripts:
@@ -204,7 +232,7 @@ def logged_secrets(container: Container) -> Iterator[Finding]:
                 tracing = state and not command.blocks and command.before not in {"&&", "||"}
             names = [name for name in command.variables if _SECRET.search(name)] if tracing else []
             if names := [name for name in names if container.constants.get(name) != ""]:
-                yield mistakes.LOGGED_SECRET.failed(
+                yield LOGGED_SECRET.failed(
                     f"traced-secret:{names[0]}",
                     script.at(command),
                     f"the shell option -x writes the value of {names[0]} to the container's log",
@@ -213,6 +241,7 @@ def logged_secrets(container: Container) -> Iterator[Finding]:
                 break
 
 
+@lint_rule(mistakes.ENDLESS, images=ALL_IMAGES)
 def endless_loops(container: Container) -> Iterator[Finding]:
     """A loop waits for a value to change, but reads it on both sides of its comparison."""
     for script in container.scripts:
@@ -231,6 +260,3 @@ def endless_loops(container: Container) -> Iterator[Finding]:
                     "evaluations",
                     "save the old value in a variable before the operation starts, and compare with that variable",
                 )
-
-
-RULES = (missing_programs, references, undefined_variables, logged_secrets, endless_loops)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.pods import is_within
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import image_of, server_of
 
@@ -31,6 +32,7 @@ def has_unseen_init_scripts(container: Container) -> bool:
     return any(not any(file.mount is mount for file in container.files) for mount in mounts)
 
 
+@lint_rule(mistakes.IGNORED, mistakes.DATA_DIRECTORY, mistakes.REPLICATION, images=ALL_IMAGES)
 def servers(container: Container) -> Iterator[Finding]:
     """Applies the rules of the container's image, and the general ones if it runs the image's server."""
     if server := server_of(container):
@@ -126,6 +128,7 @@ def _separate_servers(container: Container, server: Server) -> Iterator[Finding]
         )
 
 
+@lint_rule(mistakes.MEMBERS, images=ALL_IMAGES)
 def member_names(container: Container) -> Iterator[Finding]:
     """A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names."""
     pod = container.pod
@@ -155,6 +158,3 @@ def member_names(container: Container) -> Iterator[Finding]:
                     f"write {name}-{ordinal}.{governing}",
                 )
                 return
-
-
-RULES = (servers, member_names)

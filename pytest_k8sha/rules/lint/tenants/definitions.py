@@ -6,12 +6,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Report
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Report, Rule
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
 from pytest_k8sha.rules.lint.files import STDIN
 from pytest_k8sha.rules.lint.objects import CODES
-from pytest_k8sha.rules.lint.tenants.rules import DEFINITION, SCHEMA
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,10 +23,26 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
+SCHEMA = Rule(
+    "LNT-084",
+    "error",
+    "A custom resource that does not match its CustomResourceDefinition",
+    "The API server rejects the object, or drops the field.",
+    "correct the field",
+)
+DEFINITION = Rule(
+    "LNT-085",
+    "error",
+    "A CustomResourceDefinition that is rejected, or whose status is not protected",
+    "The kind is not served, or each user who may write an object may also write its status.",
+    "correct the definition",
+)
+
 GROUP, KIND = "apiextensions.k8s.io", "CustomResourceDefinition"
 _OBJECT_FIELDS = ("apiVersion", "kind", "metadata")
 
 
+@lint_rule(DEFINITION, kinds=[(GROUP, KIND)])
 def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = crd.get("spec") or {}, FieldPath(crd, ("spec",))
     group, plural, versions = spec.get("group"), value_at(spec, "names.plural"), spec.get("versions")
@@ -52,6 +68,7 @@ def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
             )
 
 
+@lint_rule(SCHEMA, DEFINITION, files="a custom resource whose definition is in the manifests")
 def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[LintFinding]]]:
     """Yields each custom resource whose definition is in the manifests, with its violations of the schema."""
     for crd in applied.inventory.objects(GROUP, KIND):

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.tenants.rules import NOT_ENFORCED
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.tenancy.quota_scopes import scopes_of
 
 if TYPE_CHECKING:
@@ -22,6 +22,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
+
+NOT_ENFORCED = Rule(
+    "LNT-080",
+    "error",
+    "A quota, limit or Pod Security label that does not take effect",
+    "The API server rejects the object or never enforces it, so the namespace has no such limit.",
+    "correct the field",
+)
 
 _OF_PODS = {"pods", *(f"{part}{name}" for part in ("", "requests.", "limits.") for name in ("cpu", "memory"))}
 _OF_CLAIMS = {"persistentvolumeclaims", "requests.storage"}
@@ -66,6 +74,7 @@ def quota_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
             )
 
 
+@lint_rule(NOT_ENFORCED, kinds=[("", "ResourceQuota")])
 def resource_quota(quota: Object, _: Scope) -> Iterator[Finding]:
     return quota_mistakes(quota.get("spec") or {}, FieldPath(quota, ("spec",)))
 
@@ -100,10 +109,12 @@ def limit_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
                 )
 
 
+@lint_rule(NOT_ENFORCED, kinds=[("", "LimitRange")])
 def limit_range(limits: Object, _: Scope) -> Iterator[Finding]:
     return limit_mistakes(value_at(limits, "spec") or {}, FieldPath(limits, ("spec",)))
 
 
+@lint_rule(NOT_ENFORCED, kinds=[("", "Namespace")])
 def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
     at = FieldPath(namespace, ("metadata", "labels"))
     labels = {key: value for key, value in labels_of(namespace).items() if key.startswith(_POD_SECURITY)}

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.tenants.rules import PEERS
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -15,12 +15,21 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
+PEERS = Rule(
+    "LNT-081",
+    "warning",
+    "A NetworkPolicy peer that selects other pods than it seems to",
+    "The policy drops traffic that the pods need, such as DNS, or allows connections with other tenants.",
+    "select each peer by kubernetes.io/metadata.name and by the labels of its pods",
+)
+
 NAME_LABEL = "kubernetes.io/metadata.name"
 DNS_PORT = 53
 DNS_PODS = {"kube-dns", "coredns"}
 """The values of the label ``k8s-app`` on the cluster's DNS servers."""
 
 
+@lint_rule(PEERS, kinds=[("networking.k8s.io", "NetworkPolicy")])
 def network_policy(policy: Object, scope: Scope) -> Iterator[Finding]:
     return policy_mistakes(policy.get("spec") or {}, FieldPath(policy, ("spec",)), scope)
 

@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.rules.lint.api_versions import GROUPS, SERVED
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.tenants.rules import EMPTY_RULE, WIDE_ROLE
-from pytest_k8sha.rules.tenancy.access import Pair, Rule
+from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.rules.lint.tenants.rules import WIDE_ROLE
+from pytest_k8sha.rules.tenancy import access
+from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
 
 if TYPE_CHECKING:
@@ -20,6 +22,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
+
+EMPTY_RULE = Rule(
+    "LNT-083",
+    "warning",
+    "An RBAC rule that grants nothing",
+    "The API server accepts any name in a rule, and denies the requests that the rule was meant to allow.",
+    "name the resource and its API group as kubectl api-resources prints them",
+)
 
 _READ, _WRITE = ("get", "list", "watch"), ("create", "update", "patch", "delete")
 
@@ -66,7 +76,7 @@ _SINGULAR = {kind.lower(): _plural(kind) for kind in SERVED if kind != "Endpoint
 
 
 def _allowed(rule: Object, pairs: list[Pair]) -> list[Pair]:
-    return [] if rule.get("resourceNames") else [pair for pair in pairs if Rule.of(rule).matches(pair)]
+    return [] if rule.get("resourceNames") else [pair for pair in pairs if access.Rule.of(rule).matches(pair)]
 
 
 def _role_of(binding: Object, scope: Scope) -> Object:
@@ -76,6 +86,7 @@ def _role_of(binding: Object, scope: Scope) -> Object:
     return scope.by_name(RBAC, reference["kind"], namespace).get(reference["name"], {})
 
 
+@lint_rule(WIDE_ROLE, kinds=[("rbac.authorization.k8s.io", "RoleBinding")])
 def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
     subjects = binding.get("subjects") or []
     if not any(s["kind"] in {"User", "Group"} and not s["name"].startswith("system:") for s in subjects):
@@ -134,6 +145,7 @@ def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[
             )
 
 
+@lint_rule(EMPTY_RULE, kinds=[("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole")])
 def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
     """Another API group may have a resource of the same name, so only rules for built-in groups are judged. Rules for
     the removed group ``extensions`` are kept on purpose."""
@@ -148,7 +160,7 @@ def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
             if plural not in _GROUP_OF or (name == plural and _GROUP_OF[name] in groups):
                 continue
             intended = [Pair(verb, _GROUP_OF[plural], plural) for verb in rule["verbs"]]
-            if all(any(Rule.of(other).matches(pair) for other in rules) for pair in intended):
+            if all(any(access.Rule.of(other).matches(pair) for other in rules) for pair in intended):
                 continue
             yield EMPTY_RULE.failed(
                 f"no-such-resource:{name}",

@@ -9,9 +9,8 @@ import pytest
 import yaml
 
 from pytest_k8sha.core.registry import systems
-from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint import files, reference
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
-from pytest_k8sha.rules.lint.federation import RULES
 from pytest_k8sha.rules.lint.linter import Result, lint
 from pytest_k8sha.systems.argo_cd import resource_fields as argo_cd
 from pytest_k8sha.systems.flux import resource_fields as flux
@@ -19,6 +18,8 @@ from pytest_k8sha.systems.karmada import resource_fields as karmada
 from pytest_k8sha.systems.kubefed import resource_fields as kubefed
 from pytest_k8sha.systems.ocm import resource_fields as ocm
 from tests import third_party
+
+RULES = [rule for rule in reference.rules() if "LNT-020" <= rule.id <= "LNT-026"]
 
 FIELDS = {"argo_cd": argo_cd, "flux": flux, "karmada": karmada, "kubefed": kubefed, "ocm": ocm}
 GOOD = {

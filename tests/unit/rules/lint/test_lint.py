@@ -16,12 +16,13 @@ from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.lint import files, rules
+from pytest_k8sha.rules.lint import files, reference, rules
 from pytest_k8sha.rules.lint.linter import Result, lint
-from pytest_k8sha.rules.lint.objects import RULES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+RULES = [rule for rule in reference.rules() if "LNT-001" <= rule.id <= "LNT-004"]
 
 DATA = Path(__file__).parents[2] / "data" / "lint"
 SUITES = Path(__file__).parents[4] / "suites"

@@ -12,14 +12,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint import files, reference
 from pytest_k8sha.rules.lint.containers.cluster_check import templates
 from pytest_k8sha.rules.lint.engine.finding import LintFinding
 from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.mistakes import RULES
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from tests import third_party
 from tests.unit.rules.lint.test_lint import _fields
+
+RULES = [rule for rule in reference.rules() if "LNT-005" <= rule.id <= "LNT-019"]
 
 GOOD = {path.stem: path.read_text() for path in (Path(__file__).parents[2] / "data/lint/stateful").iterdir()}
 

@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.rules.lint import files
+from pytest_k8sha.rules.lint import files, reference
 from pytest_k8sha.rules.lint.engine.finding import LintFinding
 from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.lint.tenants.rules import RULES
+
+RULES = [rule for rule in reference.rules() if "LNT-080" <= rule.id <= "LNT-088"]
 
 GOOD = (Path(__file__).parents[2] / "data/lint/tenants.yaml").read_text()
 ACCOUNT = "{kind: ServiceAccount, name: robot, namespace: shop}"

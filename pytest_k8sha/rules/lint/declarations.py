@@ -1,0 +1,112 @@
+"""Declares a function as a rule of ``k8sha lint``. The linter's tables and the rule reference derive from that."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass, replace
+from types import FunctionType, ModuleType
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from pytest_k8sha.core.errors import UsageError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.config_files import ConfigFormat
+    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.text_files import TextFormat
+    from pytest_k8sha.rules.workloads.objects import Object
+
+    ObjectRule = Callable[[Object, Scope], Iterable[Finding]]
+    ObjectRules = Mapping[tuple[str, str], Sequence[ObjectRule]]
+    """Functions by the API group and kind of their objects."""
+
+    Source = ModuleType | str | Callable[..., Any]
+    """A module, the name of a module, or a function."""
+
+F = TypeVar("F", bound="Callable[..., Any]")
+
+ALL_IMAGES = ("*",)
+
+
+@dataclass(frozen=True)
+class Declaration:
+    """A function with the arguments of its `lint_rule`."""
+
+    function: Callable[..., Any]
+    rules: tuple[Rule, ...]
+    kinds: tuple[tuple[str, str], ...]
+    images: tuple[str, ...]
+    files: ConfigFormat | TextFormat | str
+
+
+def lint_rule(
+    *rules: Rule,
+    kinds: Iterable[tuple[str, str]] = (),
+    images: Iterable[str] = (),
+    files: ConfigFormat | TextFormat | str = "",
+) -> Callable[[F], F]:
+    """Declares a function that yields the findings of ``rules``::
+
+        @lint_rule(NO_BACKUP, kinds=[("cache.example.com", "Cache")])
+        def backup(cache, scope):
+            if "backup" not in cache["spec"]:
+                yield NO_BACKUP.failed("no-backup", FieldPath(cache, ("spec",)), "it has no backup")
+
+    Give one of the other arguments, which determines what the function gets:
+
+    - ``kinds``: each object with one of these API groups and kinds, and the `Scope`. The fields of a custom resource
+      may have any type.
+    - ``images``: each `Container` with an image from one of these repositories, or `ALL_IMAGES`.
+    - ``files``: what the `ConfigFormat` or `TextFormat` describes. A text only describes the input of a function that
+      the linter calls itself.
+    """
+
+    def decorate(function: F) -> F:
+        declaration = Declaration(function, rules, tuple(kinds), tuple(images), files)
+        if not rules or sum(map(bool, (declaration.kinds, declaration.images, files))) != 1:
+            raise UsageError("lint_rule needs a rule, and one of kinds, images and files", value=function.__name__)
+        vars(function)["lint_rule"] = declaration
+        return function
+
+    return decorate
+
+
+def declared_in(*sources: Source) -> list[Declaration]:
+    """Returns the declarations of functions, and of all functions that modules define, in that order."""
+    functions: list[object] = []
+    for source in sources:
+        module = sys.modules[source] if isinstance(source, str) else source
+        if isinstance(module, ModuleType):
+            members = (value for value in vars(module).values() if isinstance(value, FunctionType))
+            functions += [member for member in members if member.__module__ == module.__name__]
+        else:
+            functions.append(source)
+    return [declaration for function in functions if (declaration := getattr(function, "lint_rule", None))]
+
+
+def formats_in(*sources: Source) -> list[Any]:
+    """Returns the declared file formats, each with its function."""
+    declared = [declaration for declaration in declared_in(*sources) if not isinstance(declaration.files, str)]
+    return [replace(cast("Any", declaration.files), mistakes=declaration.function) for declaration in declared]
+
+
+def by_kind(*sources: Source) -> ObjectRules:
+    """Returns the functions that are declared for objects."""
+    table: dict[tuple[str, str], list[ObjectRule]] = {}
+    for declaration in declared_in(*sources):
+        for kind in declaration.kinds:
+            table.setdefault(kind, []).append(declaration.function)
+    return table
+
+
+def combined(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:
+    """Returns one function for each kind, which calls all functions that the tables have for it."""
+
+    def rule_for(kind: tuple[str, str]) -> ObjectRule:
+        rules = [rule for table in tables for rule in table.get(kind, ())]
+        return lambda obj, scope: (finding for rule in rules for finding in rule(obj, scope))
+
+    return {kind: rule_for(kind) for table in tables for kind in table}

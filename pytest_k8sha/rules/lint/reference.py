@@ -1,0 +1,66 @@
+"""Describes the rules of ``k8sha lint`` from their declarations, for ``k8sha explain`` and the reference page."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.rules.lint import objects, rule_runner
+from pytest_k8sha.rules.lint.config_files import CONFIG_FORMATS
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, declared_in
+from pytest_k8sha.rules.lint.system_rules import LINT_RULES
+from pytest_k8sha.rules.lint.text_files import TEXT_FORMATS, TextFormat
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.declarations import Declaration
+    from pytest_k8sha.rules.lint.engine.finding import Rule
+
+PREFACE = """\
+# Rules of `k8sha lint`
+
+[`k8sha lint`](lint.md) applies these rules in addition to the [checks](checks.md) that run on manifests. The ids never
+change. A finding can have another severity and a more specific remedy than its rule. `ci/docs` generates this page.
+"""
+
+
+def declarations() -> list[Declaration]:
+    """Returns the declarations of the linter and of all installed systems."""
+    for_files = [entry.mistakes for entry in TEXT_FORMATS] + [entry.mistakes for entry in CONFIG_FORMATS]
+    listed = [declaration for entry in (rule_runner.BUILT_IN, *LINT_RULES) for declaration in entry.declarations]
+    return [*declared_in(objects), *listed, *declared_in(*for_files)]
+
+
+def rules() -> dict[Rule, list[str]]:
+    """Returns each rule with what it reads, sorted by id."""
+    reads: dict[Rule, list[str]] = {}
+    for declaration in declarations():
+        for rule in declaration.rules:
+            reads[rule] = list(dict.fromkeys([*reads.get(rule, ()), *_inputs(declaration)]))
+    return dict(sorted(reads.items()))
+
+
+def _inputs(declaration: Declaration) -> list[str]:
+    files = declaration.files
+    if isinstance(files, TextFormat):
+        return [f"the configuration of {files.program}"]
+    if files:
+        return [files if isinstance(files, str) else files.name]
+    if declaration.images == ALL_IMAGES:
+        return ["every container"]
+    kinds = [f"{kind}.{group}" if "." in group else kind for group, kind in declaration.kinds]
+    return [*kinds, *(f"the image {image}" for image in declaration.images)]
+
+
+def descriptions() -> dict[str, dict[str, Any]]:
+    """Returns each rule by its id, with the keys that describe a check."""
+    keys = ("id", "title", "severity", "why", "remedy")
+    return {rule.id: {key: getattr(rule, key) for key in keys} | {"impact": "", "controls": []} for rule in rules()}
+
+
+def markdown() -> str:
+    """Returns the reference page."""
+    parts = [PREFACE]
+    for rule, reads in rules().items():
+        parts += [f"## {rule.id}\n", f"**{rule.title}** ({rule.severity}). {rule.why}\n", f"Remedy: {rule.remedy}.\n"]
+        parts += [f"`--fix` {rule.fix}.\n"] if rule.fix else []
+        parts.append(f"Reads: {', '.join(reads)}.\n")
+    return "\n".join(parts)
