@@ -37,7 +37,7 @@ class ConfigFormat:
     """What the rule reference calls such a file."""
 
 
-CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("ConfigFormat", ConfigFormat)
+CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("LintSupport.config_formats", ConfigFormat)
 
 
 def lint_file(text: Text) -> list[LintFinding] | None:

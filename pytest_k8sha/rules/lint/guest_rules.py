@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.kube.objects import is_being_deleted
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.declarations import ObjectRules, combined
+from pytest_k8sha.rules.lint.declarations import combined
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.lint.declarations import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object
 
 NOT_CONFINED = Rule(

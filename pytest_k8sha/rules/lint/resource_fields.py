@@ -46,10 +46,9 @@ class ResourceFields:
         return read_bundle(self._data, "").kinds
 
 
-RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint("ResourceFields", ResourceFields)
+RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint("LintSupport.resource_fields", ResourceFields)
 
-FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("FileKind", tuple)
-"""The API group and kind of each document that a command-line tool reads, and that needs no name."""
+FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("LintSupport.file_kinds", tuple)
 
 
 def describe(version: str, kind: str) -> tuple[NotServed | None, Shape | None]:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 
-ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[Finding]]] = ExtensionPoint("RouteLinter")
+ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[Finding]]] = ExtensionPoint("LintSupport.route_linters")
 
 
 def references(applied: ManifestSet) -> Iterator[Finding]:

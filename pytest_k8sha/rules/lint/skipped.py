@@ -17,7 +17,7 @@ class ReleaseKind:
     kind: str
 
 
-RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint("ReleaseKind", ReleaseKind)
+RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint("LintSupport.release_kinds", ReleaseKind)
 
 
 class _KindsByGroup(Mapping[str, tuple[str, ...]]):

@@ -58,7 +58,7 @@ class TextFormat:
     """Finds a line that makes the rules skip a file, such as an include."""
 
 
-TEXT_FORMATS: ExtensionPoint[TextFormat] = ExtensionPoint("TextFormat", TextFormat)
+TEXT_FORMATS: ExtensionPoint[TextFormat] = ExtensionPoint("LintSupport.text_formats", TextFormat)
 
 
 def is_known_name(name: str) -> bool:
@@ -116,11 +116,11 @@ def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
             by_format.setdefault(text_format, {})[readable] = file
     for text_format, members in by_format.items():
         for finding in text_format.mistakes(list(members)):
-            file, line = _place(finding)
+            file, line = _file_and_line(finding)
             yield moved(finding, members[file].at_line(line + file.first_line))
 
 
-def _place(finding: Finding) -> tuple[TextFile, int]:
+def _file_and_line(finding: Finding) -> tuple[TextFile, int]:
     at = source_of(finding)
     return at.file, at.line or 0
 
@@ -153,6 +153,6 @@ def lint_config_maps(
     }
     mistakes = []
     for finding in mistakes_in(locations):
-        file, line = _place(finding)
+        file, line = _file_and_line(finding)
         mistakes.append(moved(finding, locations[file].at_line(line)))
     return [location.obj for file, location in locations.items() if not why_unchecked(file, formats)], mistakes

@@ -11,8 +11,7 @@ from pytest_k8sha.systems.argo_workflows.references import CANNOT_START, broken_
 from pytest_k8sha.systems.argo_workflows.scripts import CANNOT_FAIL, INEFFECTIVE, script_mistakes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.extension import Object
+    from pytest_k8sha.extension import Finding, Object
     from pytest_k8sha.rules.lint.containers.pods import Scope
 
 

@@ -1,6 +1,7 @@
 """Support for Calico."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 POLICIES = ["globalnetworkpolicies", "globalnetworksets", "networkpolicies", "networksets", "tiers"]
 SETTINGS = ["bgpconfigurations", "bgppeers", "caliconodestatuses", "felixconfigurations", "ippools"]
@@ -20,10 +21,12 @@ SYSTEM = System(
     provides=[
         AddOn(namespaces=["calico-*"]),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
+        LintSupport(
+            passive_resources=[PassiveResources(api_groups=("projectcalico.org",))],
+            config_formats=Lazy.part(".config_formats:CONFIG_FORMATS"),
+        ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
     ],
 )

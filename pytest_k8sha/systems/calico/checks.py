@@ -5,10 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, name_of, value_at
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Finding, ObjectRef, check, redact_text
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -18,8 +15,7 @@ from pytest_k8sha.systems.calico.lint_rules import SETTINGS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = ["kind:ippools.crd.projectcalico.org"]

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.extension import ConfigFormat
 from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
 from pytest_k8sha.rules.lint.network_addons import BAD_POOL, NO_ROUTES, NOT_REDUNDANT, REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 

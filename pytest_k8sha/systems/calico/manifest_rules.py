@@ -6,7 +6,7 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.extension import name_of, value_at
 from pytest_k8sha.rules.lint import network_addons
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -15,7 +15,7 @@ from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFF
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

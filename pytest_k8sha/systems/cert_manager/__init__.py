@@ -1,6 +1,7 @@
 """Support for cert-manager."""
 
-from pytest_k8sha.extension import IngressSystem, Lazy, ReadRule, System
+from pytest_k8sha.extension import IngressSystem, Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "cert-manager",
@@ -9,6 +10,6 @@ SYSTEM = System(
     namespaces=["cert-manager"],
     provides=[
         IngressSystem(certificate_issuers=Lazy.part(".certificate_issuers:CERTIFICATE_ISSUERS")),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("cert-manager.io",))]),
     ],
 )

@@ -1,6 +1,7 @@
 """Support for Chaos Mesh."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import Lazy, PassiveResources, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Chaos Mesh",
@@ -9,7 +10,7 @@ SYSTEM = System(
     provides=[
         Lazy("ManifestEngine", ".chaos_engines:CHAOS_ENGINES"),
         Lazy("ManifestLinter", ".chaos_linters:CHAOS_LINTERS"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("chaos-mesh.org",))]),
         Lazy("UndoHandler", ".undo_handlers:UNDO_HANDLERS"),
     ],
 )

@@ -1,6 +1,7 @@
 """Support for Cilium."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadinessRule, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Cilium",
@@ -14,10 +15,12 @@ SYSTEM = System(
     provides=[
         AddOn(readiness_rules=[ReadinessRule("cilium.io", ["CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy"])]),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
+        LintSupport(
+            passive_resources=[PassiveResources(api_groups=("cilium.io",))],
+            config_formats=Lazy.part(".helm_values:CONFIG_FORMATS"),
+        ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
     ],
 )

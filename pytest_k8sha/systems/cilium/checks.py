@@ -5,10 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import K8shaError, NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.extension import K8shaError, NotEvaluated, ObjectRef, check
 from pytest_k8sha.rules.address_ranges import cluster_reader
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -16,10 +14,9 @@ from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules, settings, workload_rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
 
 REQUIRES = ["kind:ciliumnodes.cilium.io"]
 

@@ -5,10 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import Finding, ObjectRef, annotations_of, redact_text, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty

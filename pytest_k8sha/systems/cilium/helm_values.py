@@ -6,8 +6,7 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.extension import ConfigFormat, value_at
 from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
 from pytest_k8sha.rules.lint.network_addons import (
     NO_EFFECT,
@@ -23,7 +22,7 @@ from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, ident
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
     from pytest_k8sha.rules.workloads.objects import Object

@@ -7,8 +7,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, labels_of, name_of, value_at
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.extension import Problem, redact_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

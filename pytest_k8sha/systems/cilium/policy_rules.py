@@ -5,9 +5,7 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import condition, value_at
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import condition, redact_text, selects, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
@@ -16,7 +14,7 @@ from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import redact_text
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
@@ -15,7 +15,7 @@ from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.workloads.objects import Object

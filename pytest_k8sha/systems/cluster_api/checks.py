@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, value_at
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Inconclusive, check, condition, value_at
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
@@ -24,9 +22,7 @@ from pytest_k8sha.systems.cluster_api.lint_rules import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Finding, Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.declarations import ObjectRules
     from pytest_k8sha.rules.workloads.objects import Object

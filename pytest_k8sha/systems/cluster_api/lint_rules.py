@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import scaled
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.extension import name_of, selects, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -16,7 +15,7 @@ from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.extension import labels_of, name_of, selects, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
@@ -16,7 +15,7 @@ from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.extension import name_of, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.objects import UNKNOWN
@@ -18,7 +18,7 @@ from pytest_k8sha.systems.consul.entries import exports_to_peers
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -63,8 +63,12 @@ SINGLETONS = {"ProxyDefaults": "global", "Mesh": "mesh"}
 
 def _parts(value: Any, at: FieldPath, parent: str) -> Iterator[tuple[str, Object, FieldPath]]:
     """Yields each mapping that `FIELDS` describes, with the name of its parent field."""
-    members = value.items() if parent in NAMED_ENTRIES else enumerate(value) if isinstance(value, list) else None
-    for part, location in [(value, at)] if members is None else [(member, at / key) for key, member in members]:
+    parts = [(value, at)]
+    if parent in NAMED_ENTRIES:
+        parts = [(member, at / key) for key, member in value.items()]
+    elif isinstance(value, list):
+        parts = [(member, at / index) for index, member in enumerate(value)]
+    for part, location in parts:
         yield parent, part, location
         for key in (key for key in part if key in FIELDS[at.obj["kind"]]):
             yield from _parts(part[key], location / key, key)

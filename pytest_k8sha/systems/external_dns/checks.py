@@ -6,11 +6,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.core.errors import NotEvaluated, SystemAbsent
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import ObjectRef, annotations_of, check
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.suites.failover.addresses import judge_mistakes, read_all
@@ -21,10 +19,9 @@ from pytest_k8sha.systems.external_dns.lint_rules import PER_CLUSTER, controller
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.plugin.session import Session
-    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.external_dns.records import Controller, Record
 
 ABSENT = "no Deployment runs external-dns"

@@ -8,8 +8,7 @@ from difflib import get_close_matches
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import annotations_of, redact_text, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -19,7 +18,7 @@ from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL,
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.external_dns.records import Record

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core import durations
+from pytest_k8sha.extension import value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.external_dns import GROUP
 
@@ -50,9 +50,9 @@ class Record:
     def ttl(self) -> float | None:
         """In seconds; None if it is missing or invalid."""
         text = self.properties.get("ttl", "")
-        seconds = (
-            float(text) if re.fullmatch(r"\d{1,10}", text) else durations.seconds(text) if "d" not in text else None
-        )
+        if "d" in text:
+            return None
+        seconds = float(text) if re.fullmatch(r"\d{1,10}", text) else durations.seconds(text)
         return seconds if seconds and 1 <= seconds < 2**31 else None
 
 

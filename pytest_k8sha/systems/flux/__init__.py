@@ -1,6 +1,7 @@
 """Support for Flux as a federation engine. The system ``gitops`` recognizes the objects that Flux applies."""
 
 from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Flux",
@@ -14,6 +15,6 @@ SYSTEM = System(
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
+        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
     ],
 )

@@ -1,6 +1,7 @@
 """Support for Gatekeeper."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Gatekeeper",
@@ -14,6 +15,6 @@ SYSTEM = System(
         ),
         Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("gatekeeper.sh",))]),
     ],
 )

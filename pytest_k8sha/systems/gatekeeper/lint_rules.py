@@ -6,7 +6,7 @@ import re
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.extension import name_of, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -16,7 +16,7 @@ from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

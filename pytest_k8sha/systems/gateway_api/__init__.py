@@ -1,6 +1,7 @@
 """Support for the Gateway API."""
 
 from pytest_k8sha.extension import IngressSystem, Lazy, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Gateway API",
@@ -11,6 +12,6 @@ SYSTEM = System(
             host_checks=Lazy.part(".route_host_checks:ROUTE_HOST_CHECKS"),
             tls_hosts=Lazy.part(".tls_host_finders:TLS_HOST_FINDERS"),
         ),
-        Lazy("RouteLinter", ".route_linters:ROUTE_LINTERS"),
+        LintSupport(route_linters=Lazy.part(".route_linters:ROUTE_LINTERS")),
     ],
 )

@@ -11,7 +11,7 @@ from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 
 

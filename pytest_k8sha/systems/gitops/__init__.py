@@ -1,6 +1,7 @@
 """Support for Argo CD and Flux."""
 
-from pytest_k8sha.extension import AddOn, DriftRule, Lazy, System
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, ReleaseKind, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Argo CD and Flux",
@@ -24,6 +25,13 @@ SYSTEM = System(
             readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES"),
         ),
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("ReleaseKind", ".release_kinds:RELEASE_KINDS"),
+        LintSupport(
+            release_kinds=[
+                ReleaseKind("helm.toolkit.fluxcd.io", "HelmRelease"),
+                ReleaseKind("kustomize.toolkit.fluxcd.io", "Kustomization"),
+                ReleaseKind("argoproj.io", "Application"),
+                ReleaseKind("argoproj.io", "ApplicationSet"),
+            ]
+        ),
     ],
 )

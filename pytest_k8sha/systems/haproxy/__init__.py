@@ -1,6 +1,7 @@
 """Support for HAProxy."""
 
 from pytest_k8sha.extension import FailoverTool, Lazy, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "HAProxy",
@@ -11,6 +12,6 @@ SYSTEM = System(
             subcommands=Lazy.part(".subcommands:SUBCOMMANDS"),
         ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("TextFormat", ".text_formats:TEXT_FORMATS"),
+        LintSupport(text_formats=Lazy.part(".text_formats:TEXT_FORMATS")),
     ],
 )

@@ -16,7 +16,7 @@ from pytest_k8sha.systems.haproxy import config
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.text_files import TextFile
     from pytest_k8sha.systems.haproxy.config import Line, Section

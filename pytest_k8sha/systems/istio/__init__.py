@@ -1,6 +1,7 @@
 """Support for Istio."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, SidecarInjector, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadinessRule, ReadRule, SidecarInjector, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 _ROUTING = ["destinationrules", "gateways", "serviceentries", "virtualservices", "workloadentries"]
 
@@ -41,11 +42,13 @@ SYSTEM = System(
             ],
         ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("FileKind", ".file_kinds:FILE_KINDS"),
+        LintSupport(
+            passive_resources=[PassiveResources(api_groups=("istio.io",))],
+            file_kinds=[("install.istio.io", "IstioOperator")],
+            resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"),
+        ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
-        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
         Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
     ],
 )

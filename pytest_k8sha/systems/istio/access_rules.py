@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
@@ -16,7 +15,7 @@ from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.extension import name_of, value_at
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.resource_checks import selected_namespaces
 from pytest_k8sha.rules.workloads.results import require
@@ -16,9 +16,7 @@ from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Finding, Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
 

@@ -1,6 +1,7 @@
 """Support for Karmada."""
 
 from pytest_k8sha.extension import AddOn, DriftRule, Lazy, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 POLICIES = [
     "propagationpolicies",
@@ -35,6 +36,6 @@ SYSTEM = System(
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
+        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
     ],
 )

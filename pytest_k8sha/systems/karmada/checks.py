@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.extension import Problem, check, name_of, selects, value_at
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, scope_of, unmet
@@ -18,8 +15,7 @@ from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

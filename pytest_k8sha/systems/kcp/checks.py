@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import check, value_at
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
@@ -14,9 +13,7 @@ from pytest_k8sha.systems.kcp.lint_rules import RULES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Finding, Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -1,6 +1,7 @@
 """Support for KEDA."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "KEDA",
@@ -9,7 +10,9 @@ SYSTEM = System(
     provides=[
         AddOn(namespaces=["keda"]),
         Lazy("WorkloadOperator", ".autoscaler_generators:OPERATOR"),
-        Lazy("ManifestAutoscaler", ".manifest_autoscalers:MANIFEST_AUTOSCALERS"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(
+            passive_resources=[PassiveResources(api_groups=("keda.sh",))],
+            autoscalers=Lazy.part(".manifest_autoscalers:MANIFEST_AUTOSCALERS"),
+        ),
     ],
 )

@@ -1,6 +1,7 @@
 """Support for Keepalived."""
 
 from pytest_k8sha.extension import AddOn, Lazy, System, VirtualAddressSystem
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Keepalived",
@@ -21,6 +22,6 @@ SYSTEM = System(
             ]
         ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("TextFormat", ".text_formats:TEXT_FORMATS"),
+        LintSupport(text_formats=Lazy.part(".text_formats:TEXT_FORMATS")),
     ],
 )

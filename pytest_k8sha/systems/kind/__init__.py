@@ -1,7 +1,10 @@
 """Support for kind: clusters whose nodes are containers of Docker, Podman or nerdctl."""
 
 from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
-    "kind", __name__, provides=[Lazy("FileKind", ".file_kinds:FILE_KINDS"), Lazy("Provider", ".providers:PROVIDERS")]
+    "kind",
+    __name__,
+    provides=[LintSupport(file_kinds=[("kind.x-k8s.io", "Cluster")]), Lazy("Provider", ".providers:PROVIDERS")],
 )

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core import durations
+from pytest_k8sha.extension import name_of, value_at
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
 from pytest_k8sha.rules.lint.declarations import lint_rule
@@ -17,7 +17,7 @@ from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -1,6 +1,7 @@
 """Support for KubeFed."""
 
 from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 FEDERATED = [
     f"federated{plural}"
@@ -19,6 +20,6 @@ SYSTEM = System(
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("ResourceFields", ".resource_fields:RESOURCE_FIELDS"),
+        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
     ],
 )

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, value_at
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.extension import Problem, check, condition, value_at
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, judge_objects, unmet
 from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -1,6 +1,7 @@
 """Support for Kyverno."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Kyverno",
@@ -10,6 +11,6 @@ SYSTEM = System(
     provides=[
         AddOn(enforcement_settings=["failureAction Enforce"]),
         Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("kyverno.io",))]),
     ],
 )

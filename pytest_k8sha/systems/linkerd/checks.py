@@ -5,10 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, labels_of, name_of, value_at
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Problem, check, redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.storage import report_problems
@@ -21,9 +19,7 @@ from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TA
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Finding, Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"

@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.kube.units import duration
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
@@ -16,7 +15,7 @@ from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -1,6 +1,7 @@
 """Support for MetalLB."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "MetalLB",
@@ -10,7 +11,9 @@ SYSTEM = System(
     provides=[
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(
+            passive_resources=[PassiveResources(kinds=("IPAddressPool", "L2Advertisement", "BGPAdvertisement"))]
+        ),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
     ],
 )

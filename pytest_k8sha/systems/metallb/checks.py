@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import check, value_at
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import POOL
@@ -16,8 +15,7 @@ from pytest_k8sha.systems.metallb.address_ranges import GROUP
 from pytest_k8sha.systems.metallb.lint_rules import advertisements, pool_mistakes, service_mistakes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
 
 
 @check(

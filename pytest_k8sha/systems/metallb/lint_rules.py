@@ -5,11 +5,8 @@ from __future__ import annotations
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import AddressRange, annotations_of, labels_of, name_of, redact_text, selects, value_at
 from pytest_k8sha.rules import address_ranges
-from pytest_k8sha.rules.address_ranges import AddressRange
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
@@ -19,7 +16,7 @@ from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.extension import value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
@@ -14,7 +14,7 @@ from pytest_k8sha.rules.lint.system_rules import Image, LintRules
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

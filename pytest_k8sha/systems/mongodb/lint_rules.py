@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.extension import value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.rules.lint.declarations import lint_rule
@@ -15,7 +15,7 @@ from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server,
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")

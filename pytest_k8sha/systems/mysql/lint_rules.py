@@ -14,7 +14,7 @@ from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server,
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 RENAMED = {"mysql": "mariadb", "mysqladmin": "mariadb-admin", "mysqldump": "mariadb-dump", "mysqld": "mariadbd"}

@@ -8,7 +8,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.extension import annotations_of, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import LintRules
@@ -16,7 +16,7 @@ from pytest_k8sha.rules.lint.system_rules import LintRules
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

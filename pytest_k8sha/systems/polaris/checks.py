@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import SystemAbsent
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import ObjectRef, check, value_at
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule
@@ -17,9 +15,7 @@ from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Finding, Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
 

@@ -15,7 +15,7 @@ from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server,
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
     from pytest_k8sha.rules.lint.containers.shell import Command
 
@@ -27,8 +27,9 @@ def _data_directory(server: Container) -> str | None:
     if re.search(r"data.directory| -D", server.text) or ("config_file" in server.text and server.unseen_mounts):
         return None
     major = server.version[0] if server.version else NEWEST
-    default = "" if major == NEWEST else f"{HOME}/{major}/docker" if major >= 18 else f"{HOME}/data"
-    return server.value("PGDATA", default)
+    if major == NEWEST:
+        return server.value("PGDATA")
+    return server.value("PGDATA", f"{HOME}/{major}/docker" if major >= 18 else f"{HOME}/data")
 
 
 def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None:

@@ -1,6 +1,7 @@
 """Support for Prometheus and its operator."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadinessRule, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 GROUP = "monitoring.coreos.com"
 
@@ -20,9 +21,22 @@ SYSTEM = System(
             ]
         ),
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
+        LintSupport(
+            passive_resources=[
+                PassiveResources(
+                    kinds=(
+                        "ServiceMonitor",
+                        "PodMonitor",
+                        "Probe",
+                        "PrometheusRule",
+                        "ScrapeConfig",
+                        "AlertmanagerConfig",
+                    )
+                )
+            ],
+            config_formats=Lazy.part(".config_formats:CONFIG_FORMATS"),
+        ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("MetricSource", ".metric_sources:METRIC_SOURCES"),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
     ],
 )

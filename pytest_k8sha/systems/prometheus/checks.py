@@ -5,11 +5,9 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Problem, check, condition, resource_check
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.engine.finding import severity_of
-from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
@@ -17,9 +15,7 @@ from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Finding, Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]

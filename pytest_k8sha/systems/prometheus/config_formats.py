@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.extension import ConfigFormat
 from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 from pytest_k8sha.systems.prometheus.mistakes import (
@@ -22,7 +22,7 @@ from pytest_k8sha.systems.prometheus.mistakes import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 

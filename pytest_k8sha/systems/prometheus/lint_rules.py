@@ -22,7 +22,7 @@ from pytest_k8sha.systems.prometheus.mistakes import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import redact_text
 from pytest_k8sha.systems.prometheus import fields, promql
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHER_CLUSTER, UNUSED, WRONG_DATA
@@ -14,7 +14,7 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import redact_text
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import Series
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from promql_parser import VectorSelector
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 _NAMES = re.compile(r"job|instance|cluster|namespace|pod|container|node|deployment|statefulset|phase|code|status")

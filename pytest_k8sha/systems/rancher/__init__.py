@@ -1,6 +1,7 @@
 """Support for Rancher."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, Lazy, ReadRule, ReleaseKind, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 GROUP = "management.cattle.io"
 API_VERSION = f"{GROUP}/v3"
@@ -17,7 +18,7 @@ SYSTEM = System(
         Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NamespaceManager", ".namespace_managers:NAMESPACE_MANAGERS"),
-        Lazy("ReleaseKind", ".release_kinds:RELEASE_KINDS"),
+        LintSupport(release_kinds=[ReleaseKind("helm.cattle.io", "HelmChart")]),
         Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
     ],
 )

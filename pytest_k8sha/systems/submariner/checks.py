@@ -5,14 +5,19 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.address_ranges import AddressRange
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import (
+    AddressRange,
+    ObjectRef,
+    Problem,
+    annotations_of,
+    check,
+    name_of,
+    redact_text,
+    resource_check,
+    value_at,
+)
 from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
@@ -22,8 +27,7 @@ from pytest_k8sha.systems.submariner.lint_rules import cluster_mistakes
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
 GATEWAYS = [f"kind:gateways.{GROUP}"]

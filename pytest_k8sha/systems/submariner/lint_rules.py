@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.extension import name_of
 from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -16,7 +16,7 @@ from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, ro
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

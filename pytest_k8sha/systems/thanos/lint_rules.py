@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core import durations
+from pytest_k8sha.extension import value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import Image, LintRules
@@ -17,7 +17,7 @@ from pytest_k8sha.systems.thanos import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 
 _IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"))

@@ -1,6 +1,7 @@
 """Support for Traefik."""
 
-from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, PassiveResources, ReadRule, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "Traefik",
@@ -12,6 +13,6 @@ SYSTEM = System(
             graceful_shutdowns=[GracefulShutdown("Traefik", delay_flag=r"\S+\.requestAcceptGraceTimeout")],
         ),
         IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
-        Lazy("PassiveResources", ".passive_resources:PASSIVE_RESOURCES"),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("traefik.io", "traefik.containo.us"))]),
     ],
 )

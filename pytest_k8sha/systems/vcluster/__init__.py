@@ -1,13 +1,14 @@
 """Support for vcluster."""
 
 from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.rules.lint.support import LintSupport
 
 SYSTEM = System(
     "vcluster",
     __name__,
     provides=[
         Lazy("Check", ".checks:CHECKS"),
-        Lazy("ConfigFormat", ".config_formats:CONFIG_FORMATS"),
+        LintSupport(config_formats=Lazy.part(".config_formats:CONFIG_FORMATS")),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
     ],

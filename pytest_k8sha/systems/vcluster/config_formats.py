@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.config_files import ConfigFormat
+from pytest_k8sha.extension import ConfigFormat
 from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 from pytest_k8sha.systems.vcluster import values
@@ -12,7 +12,7 @@ from pytest_k8sha.systems.vcluster import values
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 

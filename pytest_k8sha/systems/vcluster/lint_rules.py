@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.extension import FileProblems, labels_of, name_of, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.documents import TWICE
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, moved, source_of
@@ -19,7 +18,7 @@ from pytest_k8sha.systems.vcluster import values
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

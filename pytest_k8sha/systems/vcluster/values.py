@@ -17,8 +17,8 @@ from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.extension import Finding
 
 INVALID = Rule(
     "LNT-090",

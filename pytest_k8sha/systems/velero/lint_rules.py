@@ -5,8 +5,8 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects, text
+from pytest_k8sha.extension import labels_of, value_at
 from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
 from pytest_k8sha.rules.lint.containers.pods import script_of
 from pytest_k8sha.rules.lint.declarations import lint_rule
@@ -17,7 +17,7 @@ from pytest_k8sha.rules.lint.system_rules import LintRules
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 

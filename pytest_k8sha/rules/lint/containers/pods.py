@@ -335,8 +335,9 @@ class Container:
 
     def _script(self, argv: list[str], locations: list[FieldPath], role: str) -> Script:
         def as_variable(match: re.Match[str]) -> str:
-            name = match[1]
-            return "$" if not name else f"${{{name}}}" if name.isupper() and self.may_define(name) else match[0]
+            if not (name := match[1]):
+                return "$"
+            return f"${{{name}}}" if name.isupper() and self.may_define(name) else match[0]
 
         script = script_of(argv, locations, role, self.files)
         if script.shell and not script.is_file and role in {"command", *PROBES} and REFERENCE.search(script.text):

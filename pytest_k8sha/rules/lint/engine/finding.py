@@ -133,10 +133,10 @@ class LintFinding:
     object: ObjectRef | None = None
 
     @staticmethod
-    def of(finding: core.Finding, path: str, place: tuple[int, int], field: str, message: str) -> LintFinding:
+    def of(finding: core.Finding, path: str, position: tuple[int, int], field: str, message: str) -> LintFinding:
         """Places a lint rule's finding at a line and column."""
         rule, severity, remedy = cast("Rule", finding.rule), severity_of(finding), finding.remedy
-        return LintFinding(path, *place, rule, severity, field, message, remedy, (), finding.code, finding.object)
+        return LintFinding(path, *position, rule, severity, field, message, remedy, (), finding.code, finding.object)
 
     @property
     def fixable(self) -> bool:

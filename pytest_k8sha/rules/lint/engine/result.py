@@ -47,7 +47,9 @@ class LintResult:
     @property
     def exit_code(self) -> int:
         """2 if a file could not be read, 1 if there are errors, otherwise 0."""
-        return 2 if self.unreadable else 1 if self.count("error") else 0
+        if self.unreadable:
+            return 2
+        return 1 if self.count("error") else 0
 
     def catalogue(self) -> list[Rule]:
         """Returns the rules that a SARIF log lists: by default, those of the findings."""
@@ -75,7 +77,7 @@ def apart_by_comments(findings: list[LintFinding], lines: list[str]) -> tuple[li
 
 def split(text: str) -> tuple[list[str], str]:
     """Returns the lines of a text as YAML counts them, without line breaks, and the line break that the text uses."""
-    newline = "\r\n" if "\r\n" in text else "\r" if "\r" in text and "\n" not in text else "\n"
+    newline = next((sign for sign in ("\r\n", "\n", "\r") if sign in text), "\n")
     plain = text.replace("\r\n", "\n")
     for sign in BREAKS[1:]:
         plain = plain.replace(sign, "\n")

@@ -68,7 +68,9 @@ _RUNS_PODS = [
 
 def _plural(kind: str) -> str:
     name = kind.lower()
-    return name if kind == "Endpoints" else f"{name}es" if name[-1] == "s" else f"{name}s".replace("cys", "cies")
+    if kind == "Endpoints":
+        return name
+    return f"{name}es" if name[-1] == "s" else f"{name}s".replace("cys", "cies")
 
 
 _GROUP_OF = {_plural(kind): version.rpartition("/")[0] for kind, version in SERVED.items()}

@@ -1,0 +1,35 @@
+"""What a system tells ``k8sha lint`` about its resources and files. Importing this module imports no rule."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.registry import Lazy
+    from pytest_k8sha.rules.lint.config_files import ConfigFormat
+    from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler, PassiveResources
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.resource_fields import ResourceFields
+    from pytest_k8sha.rules.lint.skipped import ReleaseKind
+    from pytest_k8sha.rules.lint.text_files import TextFormat
+
+
+@dataclass(kw_only=True, eq=False)
+class LintSupport:
+    """The resources and files of a system, for ``k8sha lint``. Each field is a list, or a `Lazy.part` that names one,
+    which the linter imports only if its input needs that field."""
+
+    passive_resources: Sequence[PassiveResources] | Lazy = ()
+    release_kinds: Sequence[ReleaseKind] | Lazy = ()
+    file_kinds: Sequence[tuple[str, str]] | Lazy = ()
+    """The API group and kind of each document that a command-line tool reads, and that needs no name."""
+    resource_fields: Sequence[ResourceFields] | Lazy = ()
+    autoscalers: Sequence[ManifestAutoscaler] | Lazy = ()
+    route_linters: Sequence[Callable[[ManifestSet], Iterable[Finding]]] | Lazy = ()
+    """Checks that the routes in a set of manifests refer to objects that exist."""
+    config_formats: Sequence[ConfigFormat] | Lazy = ()
+    text_formats: Sequence[TextFormat] | Lazy = ()

@@ -1,9 +1,0 @@
-"""The Prometheus Operator resources that create no pods or Services."""
-
-from pytest_k8sha.rules.lint.custom_resources import PassiveResources
-
-PASSIVE_RESOURCES = [
-    PassiveResources(
-        kinds=("ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule", "ScrapeConfig", "AlertmanagerConfig")
-    )
-]
