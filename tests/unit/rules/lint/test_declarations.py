@@ -10,7 +10,6 @@ import pytest
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.registry import systems
 from pytest_k8sha.rules.lint import files, linter, output, reference, rules
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.declarations import lint_rule
@@ -18,6 +17,7 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 from pytest_k8sha.rules.lint.objects import read
 from pytest_k8sha.rules.lint.system_rules import LintRules
+from tests import third_party
 
 ROOT = Path(__file__).parents[4]
 CACHE = "apiVersion: cache.example.com/v1\nkind: Cache\nmetadata: {name: web, namespace: shop}\nspec:\n  size: 1\n"
@@ -95,16 +95,12 @@ def test_every_rule_and_function_in_the_source_is_collected():
 
 def test_functions_report_only_the_rules_that_they_declare():
     declarations, reported, undeclared = reference.declarations(), set(), set()
-    paths = [path for system in systems() for path in system.fixtures.rglob("*.yaml")]
-    for path in [*paths, *(ROOT / "tests/unit/data/lint").glob("*.yaml")]:
+    for path in third_party.data("../handbook").glob("*.yaml"):
         manifests = read(files.Text(str(path), path.read_text())).manifests
         scope = Scope(ManifestSet(manifests, "default").inventory.objects)
         for declaration in declarations:
             for obj in (obj for kind in declaration.kinds for obj in scope.objects(*kind)):
-                try:
-                    ids = {finding.rule for finding in declaration.function(obj, scope)}
-                except (AttributeError, LookupError, TypeError):  # a mutant may be a partial object
-                    continue
+                ids = {finding.rule for finding in declaration.function(obj, scope)}
                 reported |= ids
                 undeclared |= {(declaration.function, rule) for rule in ids - {*declaration.rules} if "LNT" in rule}
     assert len(reported) > 10
