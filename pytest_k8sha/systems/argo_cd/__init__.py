@@ -1,7 +1,6 @@
 """Support for the ApplicationSets of Argo CD. The system ``gitops`` recognizes the objects that Argo CD applies."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
 
 SYSTEM = System(
     "Argo CD ApplicationSet",

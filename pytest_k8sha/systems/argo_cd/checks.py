@@ -12,8 +12,7 @@ from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_temp
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]

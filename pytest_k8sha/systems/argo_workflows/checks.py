@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import NotEvaluated, check, redact_text
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.extension import NotEvaluated, Scope, check, redact_text
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.extension import LintRules, lint_rule
 from pytest_k8sha.systems.argo_workflows import GROUP, KINDS
 from pytest_k8sha.systems.argo_workflows.references import CANNOT_START, broken_references
 from pytest_k8sha.systems.argo_workflows.scripts import CANNOT_FAIL, INEFFECTIVE, script_mistakes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding, Object
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 @lint_rule(CANNOT_START, CANNOT_FAIL, INEFFECTIVE, kinds=[(GROUP, kind) for kind in KINDS])

@@ -12,8 +12,7 @@ from pytest_k8sha.systems.argo_workflows import GROUP, definitions
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Object
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 CANNOT_START = Rule(
     "LNT-100",

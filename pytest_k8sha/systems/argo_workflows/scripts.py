@@ -14,8 +14,7 @@ from pytest_k8sha.systems.argo_workflows import definitions
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Object
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
 
 CANNOT_FAIL = Rule(

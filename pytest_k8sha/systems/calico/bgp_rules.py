@@ -7,9 +7,7 @@ import re
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import annotations_of, labels_of, name_of, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, annotations_of, labels_of, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NO_ROUTES, REJECTED, certainty, is_cluster
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, of_kind, selector_mistakes
@@ -18,8 +16,7 @@ from pytest_k8sha.systems.calico.pool_rules import ignored_name, uses
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 ADVERTISED = ("serviceClusterIPs", "serviceExternalIPs", "serviceLoadBalancerIPs")

@@ -12,9 +12,7 @@ from pytest_k8sha.rules.lint.network_addons import BAD_POOL, NO_ROUTES, NOT_REDU
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 
 def _is_values(text: str) -> bool:

@@ -6,17 +6,14 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint import network_addons
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_addons import LOOPBACK, NEVER_READY, NO_EFFECT, REJECTED, container_of, is_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 CONFIG_MAP, TYPHA, SERVICE_KEY = "calico-config", "calico-typha", "typha_service_name"

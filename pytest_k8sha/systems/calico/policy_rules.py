@@ -5,8 +5,7 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, lint_rule
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
@@ -14,8 +13,7 @@ from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 KINDS = ("NetworkPolicy", "GlobalNetworkPolicy")

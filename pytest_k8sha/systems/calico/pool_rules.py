@@ -5,9 +5,7 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     BAD_POOL,
     NO_EFFECT,
@@ -25,8 +23,7 @@ from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind, selecto
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
 from pytest_k8sha.rules.lint.tenants import limits, peers
 from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY, WIDE_ROLE
 from pytest_k8sha.systems.capsule import GROUP
@@ -15,8 +12,7 @@ from pytest_k8sha.systems.capsule import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 

@@ -1,7 +1,6 @@
 """Support for cert-manager."""
 
-from pytest_k8sha.extension import IngressSystem, Lazy, PassiveResources, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import IngressSystem, Lazy, LintSupport, PassiveResources, ReadRule, System
 
 SYSTEM = System(
     "cert-manager",

@@ -1,7 +1,6 @@
 """Support for Chaos Mesh."""
 
-from pytest_k8sha.extension import Lazy, PassiveResources, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import Lazy, LintSupport, PassiveResources, System
 
 SYSTEM = System(
     "Chaos Mesh",

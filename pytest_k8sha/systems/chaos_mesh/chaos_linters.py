@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.extension import ManifestLinter
 from pytest_k8sha.faults.chaos.lint.catalogue import rules_in
-from pytest_k8sha.rules.lint.chaos_linters import ManifestLinter
 from pytest_k8sha.systems.chaos_mesh.lint import (
     application_faults,
     legacy,

@@ -1,7 +1,6 @@
 """Support for Cilium."""
 
-from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadinessRule, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadinessRule, ReadRule, System
 
 SYSTEM = System(
     "Cilium",

@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Finding, ObjectRef, annotations_of, redact_text, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, Finding, ObjectRef, annotations_of, lint_rule, redact_text, value_at
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
@@ -15,8 +13,8 @@ from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from pytest_k8sha.extension import Scope
     from pytest_k8sha.rules.address_ranges import Reader
-    from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 GLOBAL, SHARED, AFFINITY = (f"service.cilium.io/{name}" for name in ("global", "shared", "affinity"))

@@ -22,9 +22,7 @@ from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, ident
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 NAMES = {

@@ -12,7 +12,7 @@ from pytest_k8sha.extension import Problem, redact_text
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 GRACE = timedelta(minutes=2)

@@ -5,17 +5,14 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import condition, redact_text, selects, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, condition, lint_rule, redact_text, selects, value_at
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 KINDS = ("CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy")

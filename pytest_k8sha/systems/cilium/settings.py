@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import redact_text
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, lint_rule, redact_text
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
 
 if TYPE_CHECKING:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import lint_rule, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     LOOPBACK,
     NEVER_READY,
@@ -19,8 +18,7 @@ from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 OPERATOR = "cilium-operator"

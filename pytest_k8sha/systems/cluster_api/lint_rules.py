@@ -6,17 +6,15 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
-from pytest_k8sha.extension import name_of, selects, value_at
+from pytest_k8sha.extension import LintRules, name_of, selects, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
-from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))

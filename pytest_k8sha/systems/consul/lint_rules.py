@@ -7,19 +7,16 @@ from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.objects import UNKNOWN
-from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 ENTRIES = Rule(

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated, SystemAbsent
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
-from pytest_k8sha.extension import ObjectRef, annotations_of, check
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.extension import ObjectRef, Scope, annotations_of, check
 from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.suites.failover.addresses import judge_mistakes, read_all
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS

@@ -8,8 +8,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.extension import value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, value_at
 from pytest_k8sha.systems.external_dns import GROUP
 
 if TYPE_CHECKING:

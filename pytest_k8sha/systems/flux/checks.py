@@ -12,8 +12,7 @@ from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Cluster, Judge, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]

@@ -1,7 +1,6 @@
 """Support for Gatekeeper."""
 
-from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadRule, System
 
 SYSTEM = System(
     "Gatekeeper",

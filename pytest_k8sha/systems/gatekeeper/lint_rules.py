@@ -6,18 +6,14 @@ import re
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 TEMPLATES = "templates.gatekeeper.sh", "ConstraintTemplate"

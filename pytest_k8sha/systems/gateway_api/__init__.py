@@ -1,7 +1,6 @@
 """Support for the Gateway API."""
 
-from pytest_k8sha.extension import IngressSystem, Lazy, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import IngressSystem, Lazy, LintSupport, System
 
 SYSTEM = System(
     "Gateway API",

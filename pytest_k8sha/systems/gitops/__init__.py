@@ -1,7 +1,6 @@
 """Support for Argo CD and Flux."""
 
-from pytest_k8sha.extension import AddOn, DriftRule, Lazy, ReleaseKind, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, ReleaseKind, System
 
 SYSTEM = System(
     "Argo CD and Flux",

@@ -5,16 +5,13 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import labels_of
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import LintRules, labels_of, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 LABEL = "grafana_dashboard"

@@ -1,7 +1,6 @@
 """Support for HAProxy."""
 
-from pytest_k8sha.extension import FailoverTool, Lazy, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import FailoverTool, Lazy, LintSupport, System
 
 SYSTEM = System(
     "HAProxy",

@@ -1,7 +1,15 @@
 """Support for Istio."""
 
-from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadinessRule, ReadRule, SidecarInjector, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import (
+    AddOn,
+    Lazy,
+    LintSupport,
+    PassiveResources,
+    ReadinessRule,
+    ReadRule,
+    SidecarInjector,
+    System,
+)
 
 _ROUTING = ["destinationrules", "gateways", "serviceentries", "virtualservices", "workloadentries"]
 

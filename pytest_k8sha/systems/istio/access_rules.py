@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import NEVER_MATCHES, REFUSED, SECURITY, mesh_of, namespace_of, spec_of
@@ -15,8 +14,7 @@ from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import lint_rule, value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
@@ -22,8 +21,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 NO_FAILOVER = Rule(

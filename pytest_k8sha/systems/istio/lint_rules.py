@@ -1,6 +1,6 @@
 """The rules of ``k8sha lint`` for Istio. They apply to every version of its APIs."""
 
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.extension import LintRules
 from pytest_k8sha.systems.istio import access_rules, destinations, installation_rules, routes
 
 ISTIO_RULES = LintRules.of(routes, destinations, access_rules, installation_rules)

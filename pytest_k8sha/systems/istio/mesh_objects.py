@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.extension import Scope, name_of, value_at
 from pytest_k8sha.rules.lint.engine.finding import Rule
 
 if TYPE_CHECKING:

@@ -21,8 +21,7 @@ from pytest_k8sha.systems.kamaji.lint_rules import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 STATE = "status.kubernetesResources.version.status"

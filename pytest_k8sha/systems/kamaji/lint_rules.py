@@ -6,17 +6,15 @@ import re
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.extension import LintRules, name_of, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
-from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.kamaji import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 CONTROL_PLANE, DATA_STORE = (GROUP, "TenantControlPlane"), (GROUP, "DataStore")

@@ -1,7 +1,6 @@
 """Support for Karmada."""
 
-from pytest_k8sha.extension import AddOn, DriftRule, Lazy, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, ReadRule, System
 
 POLICIES = [
     "propagationpolicies",

@@ -15,8 +15,7 @@ from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Cluster, Judge, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 REQUIRES = [f"kind:propagationpolicies.{POLICY}"]

@@ -13,8 +13,7 @@ from pytest_k8sha.systems.kcp.lint_rules import RULES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}

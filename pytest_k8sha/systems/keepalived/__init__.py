@@ -1,7 +1,6 @@
 """Support for Keepalived."""
 
-from pytest_k8sha.extension import AddOn, Lazy, System, VirtualAddressSystem
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, Lazy, LintSupport, System, VirtualAddressSystem
 
 SYSTEM = System(
     "Keepalived",

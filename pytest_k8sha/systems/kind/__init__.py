@@ -1,7 +1,6 @@
 """Support for kind: clusters whose nodes are containers of Docker, Podman or nerdctl."""
 
-from pytest_k8sha.extension import Lazy, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import Lazy, LintSupport, System
 
 SYSTEM = System(
     "kind",

@@ -12,8 +12,7 @@ from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Cluster, Judge, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 CORE = "core.kubefed.io"

@@ -6,17 +6,13 @@ import copy
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.patches import Step, apply_step
-from pytest_k8sha.extension import name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
-from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 TYPES, SCHEDULING, PREFERENCE = "types.kubefed.io", "scheduling.kubefed.io", "ReplicaSchedulingPreference"

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, labels_of, name_of, value_at
-from pytest_k8sha.extension import Problem, check, redact_text
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.extension import Problem, Scope, check, redact_text
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.storage import report_problems

@@ -6,17 +6,14 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.units import duration
-from pytest_k8sha.extension import name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 SPLIT, PROFILE, ROUTE = ("split.smi-spec.io", "TrafficSplit"), ("linkerd.io", "ServiceProfile"), (GROUP, "HTTPRoute")

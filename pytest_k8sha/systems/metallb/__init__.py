@@ -1,7 +1,6 @@
 """Support for MetalLB."""
 
-from pytest_k8sha.extension import Lazy, PassiveResources, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import Lazy, LintSupport, PassiveResources, ReadRule, System
 
 SYSTEM = System(
     "MetalLB",

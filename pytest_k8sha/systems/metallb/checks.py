@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import check, value_at
-from pytest_k8sha.rules.lint.containers.pods import Scope
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, Scope, check, value_at
 from pytest_k8sha.rules.lint.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes

@@ -5,19 +5,26 @@ from __future__ import annotations
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import AddressRange, annotations_of, labels_of, name_of, redact_text, selects, value_at
+from pytest_k8sha.extension import (
+    AddressRange,
+    FieldPath,
+    LintRules,
+    annotations_of,
+    labels_of,
+    lint_rule,
+    name_of,
+    redact_text,
+    selects,
+    value_at,
+)
 from pytest_k8sha.rules import address_ranges
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
-from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")

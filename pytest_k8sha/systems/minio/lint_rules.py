@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import lint_rule, value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Image, LintRules

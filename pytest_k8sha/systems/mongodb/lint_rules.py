@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import value_at
+from pytest_k8sha.extension import lint_rule, value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.shell import Command
-from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 

@@ -6,8 +6,8 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.extension import lint_rule
 from pytest_k8sha.rules.lint.containers.servers import has_unseen_init_scripts
-from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, server_of
 

@@ -8,10 +8,8 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import annotations_of, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import LintRules, annotations_of, lint_rule, value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

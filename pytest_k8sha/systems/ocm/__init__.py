@@ -1,7 +1,6 @@
 """Support for Open Cluster Management."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
 
 SYSTEM = System(
     "Open Cluster Management",

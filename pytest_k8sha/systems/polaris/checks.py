@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import SystemAbsent
-from pytest_k8sha.extension import ObjectRef, check, value_at
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.extension import ObjectRef, Scope, check, value_at
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule
 from pytest_k8sha.suites.tenancy import controls

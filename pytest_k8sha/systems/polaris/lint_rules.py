@@ -8,9 +8,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.extension import FieldPath, LintRules, lint_rule
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS, AdmissionRule
 from pytest_k8sha.systems.polaris import WEBHOOK

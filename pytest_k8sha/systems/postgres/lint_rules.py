@@ -6,9 +6,9 @@ import re
 from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.extension import lint_rule
 from pytest_k8sha.rules.lint.containers.pods import NEWEST
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
-from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
 

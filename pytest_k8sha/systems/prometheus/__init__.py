@@ -1,7 +1,6 @@
 """Support for Prometheus and its operator."""
 
-from pytest_k8sha.extension import AddOn, Lazy, PassiveResources, ReadinessRule, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadinessRule, ReadRule, System
 
 GROUP = "monitoring.coreos.com"
 

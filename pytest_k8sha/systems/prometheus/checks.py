@@ -5,8 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Problem, check, condition, resource_check
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.extension import Problem, Scope, check, condition, resource_check
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP

@@ -22,9 +22,7 @@ from pytest_k8sha.systems.prometheus.mistakes import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 _RULE_FILE = ConfigFormat(is_rule_file, invalid=INVALID_RULE, name="a rule file of Prometheus")
 _CONFIGURATION = ConfigFormat(is_configuration, invalid=INVALID_CONFIGURATION, name="prometheus.yml")

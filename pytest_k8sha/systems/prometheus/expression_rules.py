@@ -15,8 +15,7 @@ from pytest_k8sha.systems.prometheus.series import MIRRORED, Series
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding
 
 
 RATES = frozenset({"rate", "irate", "increase", "resets"})

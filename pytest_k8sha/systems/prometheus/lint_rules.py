@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.system_rules import LintRules
+from pytest_k8sha.extension import LintRules, lint_rule
 from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import (
     ALWAYS,
@@ -22,8 +21,7 @@ from pytest_k8sha.systems.prometheus.mistakes import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 _KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")

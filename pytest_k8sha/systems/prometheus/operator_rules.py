@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import labels_of, selects, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
+from pytest_k8sha.extension import FieldPath, labels_of, selects, value_at
 from pytest_k8sha.systems.prometheus import GROUP, fields, rule_groups, scrape_rules
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUSED
@@ -14,8 +13,7 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 SELECTED_BY = {

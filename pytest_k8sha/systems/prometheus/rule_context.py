@@ -13,7 +13,7 @@ from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Scope
 
 
 @dataclass

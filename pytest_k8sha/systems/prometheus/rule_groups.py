@@ -17,9 +17,7 @@ from pytest_k8sha.systems.prometheus.rule_context import context_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
 

@@ -15,8 +15,7 @@ if TYPE_CHECKING:
 
     from promql_parser import VectorSelector
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding
 
 _NAMES = re.compile(r"job|instance|cluster|namespace|pod|container|node|deployment|statefulset|phase|code|status")
 """Labels whose values never contain the characters of a pattern, unlike a path or a host."""

@@ -1,7 +1,6 @@
 """Support for Rancher."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, ReleaseKind, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, ReleaseKind, System
 
 GROUP = "management.cattle.io"
 API_VERSION = f"{GROUP}/v3"

@@ -10,6 +10,7 @@ from pytest_k8sha.extension import (
     AddressRange,
     ObjectRef,
     Problem,
+    Scope,
     annotations_of,
     check,
     name_of,
@@ -17,7 +18,6 @@ from pytest_k8sha.extension import (
     resource_check,
     value_at,
 )
-from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS

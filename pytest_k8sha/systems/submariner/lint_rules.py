@@ -4,20 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import name_of
+from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of
 from pytest_k8sha.rules.address_ranges import NOUNS, overlaps_between
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.network_rules import RANGES
-from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, routed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 

@@ -1,7 +1,15 @@
 """Support for Traefik."""
 
-from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, PassiveResources, ReadRule, System
-from pytest_k8sha.rules.lint.support import LintSupport
+from pytest_k8sha.extension import (
+    AddOn,
+    GracefulShutdown,
+    IngressSystem,
+    Lazy,
+    LintSupport,
+    PassiveResources,
+    ReadRule,
+    System,
+)
 
 SYSTEM = System(
     "Traefik",

@@ -12,9 +12,7 @@ from pytest_k8sha.systems.vcluster import values
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath
+    from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 _VALUES = ConfigFormat(values.are_in, invalid=values.INVALID, name="the values of vcluster")
 

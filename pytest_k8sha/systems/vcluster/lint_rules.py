@@ -6,20 +6,17 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.extension import FileProblems, labels_of, name_of, value_at
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.extension import FileProblems, LintRules, labels_of, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.engine.documents import TWICE
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, moved, source_of
 from pytest_k8sha.rules.lint.guest_rules import at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
-from pytest_k8sha.rules.lint.system_rules import LintRules
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.extension import Finding, Scope
     from pytest_k8sha.rules.workloads.objects import Object
 
 HOST_POLICY = Rule(

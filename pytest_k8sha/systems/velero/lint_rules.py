@@ -6,13 +6,10 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import selects, text
-from pytest_k8sha.extension import labels_of, value_at
+from pytest_k8sha.extension import FieldPath, LintRules, labels_of, lint_rule, value_at
 from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
 from pytest_k8sha.rules.lint.containers.pods import script_of
-from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP
-from pytest_k8sha.rules.lint.system_rules import LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
