@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.rules.system_checks import built_in_ids
+
 if TYPE_CHECKING:
     from pytest_k8sha.rules.mutants import ExpectedFinding, Mutant
 
-FIELDS = ("verdict", "subject", "name", "code", "seen", "rule", "remedy")
+FIELDS = ("verdict", "subject", "name", "code", "seen", "rule", "remedy", "object")
 LISTED = 40
 """The maximum number of findings that a failure lists for each check."""
 
@@ -24,7 +26,8 @@ def codes(result: Any) -> list[str]:
 
 
 def assert_detected(mutant: Mutant, results: Mapping[str, Any], renamed: Mapping[str, str] | None = None) -> None:
-    """Asserts that each check of the mutant fails with the findings that the mutant expects.
+    """Asserts that each check of the mutant fails with the findings that the mutant expects, and that each failed
+    finding of a bundled check has an object.
 
     ``results`` has, for each check, a judge, a result, a result as stored in a record, or a list of findings.
     ``renamed`` maps names of this run, such as a generated namespace, to the names in the mutant's file.
@@ -45,6 +48,8 @@ def mismatch(mutant: Mutant, results: Mapping[str, Any], renamed: Mapping[str, s
             for expected in mutant.findings
             if expected.check in {"", check} and not any(_meets(finding, expected) for finding in failed[check])
         ]
+    for check in sorted(built_in_ids().intersection(mutant.checks)):
+        unmet += [f"{check}: an object on {_object(finding)!r}" for finding in failed[check] if not finding["object"]]
     text = "\n".join(_text(finding) for findings in failed.values() for finding in findings)
     unmet += [f"the text {says!r}" for says in mutant.says if not any(one in text for one in says.split(" | "))]
     if not unmet:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from pydantic import ValidationError
 
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from tests import detection
@@ -86,3 +87,10 @@ def test_a_finding_of_a_check_that_the_mutant_does_not_name_is_rejected():
     """No harness would run that check, so the expectation could never fail."""
     with pytest.raises(ValidationError, match="APP-WEB-003"):
         mutant({"check": "APP-WEB-003", "code": "slow"})
+
+
+@pytest.mark.parametrize(("subject", "is_met"), [("Node a", False), (ObjectRef("Node", "a"), True)])
+def test_a_failed_finding_of_a_bundled_check_needs_an_object(subject, is_met):
+    judge = Judge()
+    judge.bad(subject, seen="it is not ready", code="not-ready")
+    assert (detection.mismatch(mutant(checks=["AVL-WRK-001"]), {"AVL-WRK-001": judge}) == "") is is_met

@@ -83,6 +83,11 @@ def record(tmp_path_factory):
     return hash_chain.read(path)
 
 
+def test_each_failed_finding_of_a_bundled_check_has_an_object(record):
+    results = rewording.results(record)
+    assert sorted({r["check"] for r in results for finding in r["findings"] if "object" not in finding}) == []
+
+
 def test_problems_do_not_depend_on_the_wording_of_findings(record):
     assert len({result["check"] for result in rewording.results(record)}) > 80
     rewording.assert_independent_of_wording(record)
