@@ -89,17 +89,14 @@ class Owners:
         if namespace := namespace_of(finding):
             return namespace, finding.team or self.team_of(namespace)
         if finding.object and finding.object.kind == "Tenant":
-            candidates, tenant = [], finding.object.name
+            tenant = finding.object.name
+        elif (namespace := legacy_findings.possible_namespace(finding.subject, suite)) in self.teams:
+            return namespace, finding.team or self.team_of(namespace)
         else:
-            has_kind = finding.object and finding.object.kind
-            candidates = [ref.name for ref in finding.related if ref.kind == "Namespace" and not has_kind]
-            candidates.append(legacy_findings.possible_namespace(finding.subject, suite))
             tenant = legacy_findings.tenant_in(finding.name or finding.subject)
-        namespace = next((name for name in candidates if name in self.teams), "")
-        if not namespace and tenant and tenant in self.names:
+        if tenant and tenant in self.names:
             return "", finding.team or tenant
-        if not namespace and tenant in self.teams:
-            namespace = tenant
+        namespace = tenant if tenant in self.teams else ""
         return namespace, finding.team or self.team_of(namespace)
 
     def assign(self, findings: tuple[F, ...], suite: str) -> tuple[F, ...]:

@@ -92,7 +92,9 @@ class Scope:
         # It has no owner. A message that names only other teams is withheld too, whatever the related objects are.
         destinations = legacy_findings.destinations(finding)  # a connection is a finding of its destination
         in_text = _names_in_text(finding, suite) if destinations is None else references(destinations)
-        relations = {self._relation_to(in_text), self._relation_to(_names_of(finding.related))}
+        relations = {self._relation_to(in_text)}
+        if not _is_cluster_wide(finding):
+            relations.add(self._relation_to(_names_of(finding.related)))
         return next(relation for relation in (Relation.OTHER, Relation.OWN, Relation.SHARED) if relation in relations)
 
     def _relation_to(self, names: set[str]) -> Relation:
@@ -207,7 +209,9 @@ class Scope:
         """Whether another team's finding, such as access across tenants, may affect the selection."""
         if finding.verdict is not Verdict.FAILED:
             return False
-        everywhere = suite == "tenancy" and legacy_findings.concerns_any_namespace(finding)
+        everywhere = suite == "tenancy" and (
+            _is_cluster_wide(finding) or legacy_findings.concerns_any_namespace(finding)
+        )
         names = (_names_of(finding.related) | _names_in_text(finding, suite)) - {namespace_of(finding)}
         return everywhere or not self.own_names.isdisjoint(names)
 
@@ -276,6 +280,11 @@ def _names_of(refs: Iterable[ObjectRef]) -> set[str]:
     for ref in refs:
         names |= {ref.name if ref.kind == "Tenant" else namespace_of_ref(ref), *references(ref.name)}
     return names - {""}
+
+
+def _is_cluster_wide(finding: Finding) -> bool:
+    """Whether a finding concerns more namespaces than the related ones."""
+    return any(ref.kind == "Cluster" for ref in finding.related)
 
 
 def _names_in_text(finding: Finding, suite: str) -> set[str]:

@@ -151,6 +151,13 @@ def test_a_team_sees_no_object_of_another_team():
     assert [name for name in ("lake", "etl") if name in text] == []
 
 
+def test_a_related_namespace_does_not_own_a_cluster_wide_finding():
+    related = [ObjectRef.for_namespace("lake"), ObjectRef.for_name("east", "Cluster")]
+    finding = Finding.failed(ObjectRef.for_name("anonymous user"), "wrong", related=related, code="a")
+    (shown,) = offenders(select(report_of(finding, suite="tenancy"), ["payments"]))
+    assert (shown.team, shown.related) == ("platform", (related[1],))
+
+
 def test_redaction_keeps_objects_and_masks_secrets_in_them():
     secret = ObjectRef("Secret", "db-password", "pay")
     data = {"findings": [Finding.failed(secret, "wrong", related=[secret], field="data.token").as_dict()]}
