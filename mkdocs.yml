@@ -89,6 +89,7 @@ nav:
   - Checks: checks.md
   - Detection matrix: matrix.md
   - Supported systems: systems.md
+  - Lint rules: lint-rules.md
   - Chaos Mesh lint rules: chaos-lint.md
   - input-files.md
   - performance.md

@@ -22,12 +22,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.availability import availability
     from pytest_k8sha.faults.probes.pod_target import inside
     from pytest_k8sha.faults.probes.target import Target
-    from pytest_k8sha.rules.catalogue import check
+    from pytest_k8sha.rules.catalogue import Cause, check
     from pytest_k8sha.rules.denial import expect_denied
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 _EXPORTS = {
+    "Cause": "pytest_k8sha.rules.catalogue",
     "Cluster": "pytest_k8sha.clusters.cluster",
     "Finding": "pytest_k8sha.core.finding",
     "Fleet": "pytest_k8sha.clusters.fleet",
@@ -52,6 +53,7 @@ _EXPORTS = {
 }
 
 __all__ = [
+    "Cause",
     "Cluster",
     "Finding",
     "Fleet",

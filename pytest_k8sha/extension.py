@@ -104,17 +104,24 @@ if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through
     from pytest_k8sha.rules.address_ranges import AddressRange as AddressRange
     from pytest_k8sha.rules.address_ranges import Membership as Membership
     from pytest_k8sha.rules.address_ranges import RangeSource as RangeSource
+    from pytest_k8sha.rules.catalogue import Cause as Cause
     from pytest_k8sha.rules.catalogue import check as check
     from pytest_k8sha.rules.judge import Judge as Judge
     from pytest_k8sha.rules.lint.chaos_linters import ManifestLinter as ManifestLinter
     from pytest_k8sha.rules.lint.config_files import ConfigFormat as ConfigFormat
+    from pytest_k8sha.rules.lint.containers.pods import Container as Container
     from pytest_k8sha.rules.lint.containers.pods import Scope as Scope
     from pytest_k8sha.rules.lint.custom_resources import PassiveResources as PassiveResources
+    from pytest_k8sha.rules.lint.declarations import ALL_IMAGES as ALL_IMAGES
+    from pytest_k8sha.rules.lint.declarations import formats_in as formats_in
     from pytest_k8sha.rules.lint.declarations import lint_rule as lint_rule
     from pytest_k8sha.rules.lint.engine.finding import FieldPath as FieldPath
+    from pytest_k8sha.rules.lint.engine.finding import Rule as Rule
     from pytest_k8sha.rules.lint.skipped import ReleaseKind as ReleaseKind
     from pytest_k8sha.rules.lint.support import LintSupport as LintSupport
+    from pytest_k8sha.rules.lint.system_rules import Image as Image
     from pytest_k8sha.rules.lint.system_rules import LintRules as LintRules
+    from pytest_k8sha.rules.lint.text_files import TextFormat as TextFormat
     from pytest_k8sha.rules.tenancy.default_permissions import DefaultPermissions
     from pytest_k8sha.rules.tenancy.guests.model import GuestModel as GuestModel
     from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceManager as NamespaceManager

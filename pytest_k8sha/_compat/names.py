@@ -485,6 +485,9 @@ NAMES = {
     },
     "suites.failover.endpoints": {"Visit": "EndpointReplies", "visit": "query_endpoints"},
     "suites.failover.fleet": {
+        **{
+            n: f"suites.failover.fleet_versions:{n}" for n in ("check_kubelets", "check_versions", "current", "fitting")
+        },
         "PATIENCE": "READ_TIMEOUT",
         "undrifted": "suites.failover.fleet_drift:without_drift",
         "without_drift": "suites.failover.fleet_drift:without_drift",
@@ -878,6 +881,8 @@ NAMES = {
     },
     "rules.workloads.namespaces": {"SYSTEM": "_compat.constants:SYSTEM_NAMESPACES"},
     "rules.workloads.results": {"RuleResult": "_compat.results:RuleResult", "report": "_compat.results:report"},
+    "rules.lint.rules": {name: f"_compat.check_tables:{name}" for name in ("AVAILABILITY", "SUITES", "TENANCY")},
+    "rules.permissions": {"READS": "_compat.check_tables:READS"},
     "rules.workloads.model": {
         "RuleResult": "_compat.results:RuleResult",
         "Seen": "_compat.results:RuleResult",

@@ -62,8 +62,9 @@ PARAMETERS = {
     "RolloutManager.restart,RolloutManager.roll_out_unpullable_image(film=recorder) "
     "RolloutManager.roll_back,RolloutManager.strand,RolloutManager.take_back,RolloutManager.wait(film=recorder)",
     "suites.failover.endpoints": "query_endpoints(seen=fleet_state)",
-    "suites.failover.fleet": "addressed,alike,answers,balanced,certified,current(seen=fleet_state) "
-    "distinct,fitting,healthy,lasting,quick,ready(seen=fleet_state)",
+    "suites.failover.fleet": "addressed,alike,answers,balanced,certified(seen=fleet_state) "
+    "distinct,healthy,lasting,quick,ready(seen=fleet_state)",
+    "suites.failover.fleet_versions": "current,fitting(seen=fleet_state)",
     "suites.failover.fleet_drift": "without_drift(seen=fleet_state)",
     "suites.failover.service_dns": "addresses(place=reference) judge_leads(seen=fleet_state)",
     "faults.probes.traffic": "Traffic(demand=threshold) fitting(felt=objective_text)",

@@ -17,7 +17,7 @@ COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls",
 
 @click.command("catalog")
 @click.argument("folders", nargs=-1, type=click.Path(path_type=Path, exists=True, file_okay=False))
-@click.option("--markdown", is_flag=True, help="Print a Markdown table, as in the documentation.")
+@click.option("--markdown", is_flag=True, help="Print a Markdown table.")
 @options.as_json
 @options.debug
 def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None:

@@ -95,12 +95,14 @@ def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
 
 
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
-    """Returns the bundled checks, those of installed systems, and those in ``paths``."""
+    """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
     from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.rules.catalogue import Catalogue
+    from pytest_k8sha.rules.lint import reference
 
     specs = Catalogue.of([bundled("suites")]).checks | Catalogue.of(paths).checks
-    return {name: {key: spec.as_dict()[key] for key in ("id", *_FIELDS)} for name, spec in specs.items()}
+    checks = {name: {key: spec.as_dict()[key] for key in ("id", *_FIELDS)} for name, spec in specs.items()}
+    return reference.descriptions() | checks
 
 
 def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
@@ -111,7 +113,8 @@ def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
         return
     facts = [f"{key} {check[key]}" for key in ("severity", "impact") if check[key]]
     yield from wrap(check["id"] + (f" ({', '.join(facts)})" if facts else ""))
-    texts = {"checks that": check["title"], "why": check["why"], "remedy": check["remedy"]}
+    verb = "finds" if check["id"].startswith("LNT-") else "checks that"
+    texts = {verb: check["title"], "why": check["why"], "remedy": check["remedy"]}
     for label, text in (*texts.items(), ("controls", ", ".join(check["controls"]))):
         if text:
             yield from wrap(text, f"{label + ':':<13}")

@@ -48,6 +48,7 @@ class Details(TypedDict, total=False):
     team: str
     fix: Fix | None
     targets: tuple[str, ...]
+    symptom_of: str
 
 
 @dataclass(frozen=True)
@@ -86,6 +87,8 @@ class Finding:
     related: tuple[ObjectRef, ...] = dataclasses.field(default=(), compare=False)
     """Other objects that are involved, such as the workloads of a budget, or the binding that grants a permission."""
     location: Location = dataclasses.field(default=Location(), compare=False)
+    symptom_of: str = dataclasses.field(default="", compare=False)
+    """The cause whose remedy also resolves this finding, where that does not follow from its code."""
     severity: str | None = None
     """For the finding of a lint rule, a severity that replaces that of the rule."""
 
@@ -142,6 +145,7 @@ class Finding:
             "object": self.object and self.object.as_dict(),
             "related": [ref.as_dict() for ref in self.related],
             "location": self.location.as_dict(),
+            "symptom_of": self.symptom_of,
         }
         return {
             "subject": self.subject,

@@ -1,4 +1,4 @@
-"""The limits on input files, and reading that enforces the size limits. docs/limits.md lists the same values.
+"""The limits on input files, and reading that enforces the size limits. docs/input-files.md lists the same values.
 
 `core.yaml_io` enforces the limits on depth and aliases, `core.safety.archives` those on archives.
 """

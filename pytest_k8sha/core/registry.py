@@ -234,6 +234,8 @@ def _conforms(item: object, expected: Any) -> bool:
     if Protocol in expected.__bases__:
         members = [member for member in vars(expected) if not member.startswith("_")]
         return wants_class == isinstance(item, type) and all(hasattr(item, member) for member in members)
-    if wants_class:
-        return isinstance(item, type) and issubclass(item, expected)
-    return isinstance(item, expected)
+    if wants_class and not isinstance(item, type):
+        return False
+    actual = item if wants_class and isinstance(item, type) else type(item)
+    # Also by name: pytester restores sys.modules, after which a module that is imported again has new classes.
+    return issubclass(actual, expected) or repr(expected) in map(repr, actual.__mro__)

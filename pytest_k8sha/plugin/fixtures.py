@@ -149,7 +149,7 @@ def neighbour(tenants: list[Tenant]) -> Tenant:
 
 @pytest.fixture(scope="session")
 def guests(_k8sha: Session, cluster: Cluster) -> list[Guest]:
-    """The tenants of this cluster that have their own API server; see docs/virtual-clusters.md."""
+    """The tenants of this cluster that have their own API server; see docs/tenancy-models.md."""
     if declared := _k8sha.guests(cluster):
         return declared
     from pytest_k8sha.core.errors import NotEvaluated
@@ -222,7 +222,7 @@ def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..
 @pytest.fixture
 def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.FixtureRequest) -> Chaos:
     """The experiments of the marker ``chaos``, or the test's own. ``chaos.run(probe)`` runs them while a probe sends
-    requests to the service, and checks its measurements; see docs/experiments.md."""
+    requests to the service, and checks its measurements; see docs/fault-injection.md."""
     from pytest_k8sha.plugin.chaos_fixture import chaos_of
 
     return chaos_of(request.node, cluster, judge, _k8sha.faults, compare=_k8sha.options.chaos_control)

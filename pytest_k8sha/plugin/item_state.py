@@ -83,6 +83,7 @@ class Case:
             "remedy": spec.get("remedy", ""),
             "cluster": self.cluster,
             "nodeid": self.item.nodeid,
+            **({"causes": spec["causes"]} if spec.get("causes") and not self.is_bundled else {}),
         }
 
 

@@ -78,14 +78,14 @@ class Offender:
     """Like ``name``, it and ``related`` omit the parts that vary between runs. None only without a subject."""
     related: tuple[ObjectRef, ...] = field(default=(), compare=False)
     location: Location = field(default=Location(), compare=False)
+    symptom_of: str = field(default="", compare=False)
 
     def __post_init__(self) -> None:
         """Completes a finding without an object, whether it comes from a record or a baseline."""
         if self.object is None and self.name:
-            ref, related, location = legacy_findings.fields(self.name, self.code, self.seen, self.remedy)
+            ref, related, symptom_of = legacy_findings.fields(self.name, self.code, self.seen, self.remedy)
             vars(self).update(object=ref, related=self.related or related)
-            if self.location == Location():
-                vars(self).update(location=location)
+            vars(self).update(symptom_of=self.symptom_of or symptom_of)
 
     def find(self, *kinds: str) -> ObjectRef | None:
         """Returns the first related object of one of these kinds, or else its own object if that has one of them."""
@@ -146,6 +146,7 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
             object=finding.object and _stable_ref(finding.object, foreign=foreign),
             related=tuple(_stable_ref(ref, foreign=foreign) for ref in finding.related),
             location=finding.location,
+            symptom_of=finding.symptom_of,
         )
 
 

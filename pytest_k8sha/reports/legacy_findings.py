@@ -15,7 +15,6 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
@@ -59,14 +58,11 @@ _ZONE = re.compile(r"\b(?:of|in) zone \S")
 # --- objects ----------------------------------------------------------------------------------------------------------
 
 
-def fields(name: str, code: str, message: str, remedy: str) -> tuple[ObjectRef, tuple[ObjectRef, ...], Location]:
-    """Returns the object, the related objects and the location of a failed finding."""
-    ref, location = _object(name), Location()
-    related = []
+def fields(name: str, code: str, message: str, remedy: str) -> tuple[ObjectRef, tuple[ObjectRef, ...], str]:
+    """Returns ``object``, ``related`` and ``symptom_of`` of a failed finding."""
+    ref, related = _object(name), []
     if ref.kind == "PodDisruptionBudget" and (workload := _WORKLOAD_OF_BUDGET.search(message)):
         related.append(parse_ref(workload[1]))
-    if "minAvailable: 1 of 1 " in message:
-        location = Location("spec.minAvailable")
     if code == "single-replica" and "minReplicas" in remedy:  # it usually has the name of its workload
         related.append(ObjectRef("HorizontalPodAutoscaler", ref.name, ref.namespace, ""))
     if grant := _GRANT.search(message):
@@ -78,7 +74,8 @@ def fields(name: str, code: str, message: str, remedy: str) -> tuple[ObjectRef, 
         related.append(ObjectRef.for_name(persona[1], "User"))
     if " → tenant " in name and (targets := _CONNECTION_TARGET.findall(message)):
         related.append(ObjectRef.for_namespace(min(targets)))
-    return ref, tuple(other for other in related if other != ref), location
+    symptom_of = "single-replica" if "minAvailable: 1 of 1 " in message else ""
+    return ref, tuple(other for other in related if other != ref), symptom_of
 
 
 @lru_cache(maxsize=16_384)

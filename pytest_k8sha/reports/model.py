@@ -14,13 +14,16 @@ from pytest_k8sha.core.finding import Finding as RuleFinding
 from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.model import ObjectRef, Severity, Verdict
-from pytest_k8sha.reports.fields import Count, Counts, Else, Number, RecordedVerdict, Size, Words
+from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Words
+from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
+from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
+from pytest_k8sha.reports.run_view import Teardown as Teardown  # noqa: TC001
 from pytest_k8sha.reports.selection import Selection as Selection
 from pytest_k8sha.reports.totals import Totals as Totals
+from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - pydantic reads the annotation
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from pathlib import Path
 
     from pytest_k8sha.reports.owners import Owners
 
@@ -64,6 +67,7 @@ class Finding(RuleFinding):
     object: Annotated[ObjectRef | None, Else(None)] = field(default=None, kw_only=True, compare=False)
     related: Annotated[tuple[ObjectRef, ...], Else(())] = field(default=(), kw_only=True, compare=False)
     location: Annotated[Location, Else(Location())] = field(default=Location(), kw_only=True, compare=False)
+    symptom_of: Words = field(default="", kw_only=True, compare=False)
     since: Words = ""
     """When an earlier run first reported it. Empty if it is new, or if the run was not compared."""
 
@@ -137,6 +141,8 @@ class Result:
     """How many failed subjects of other teams and namespaces it omits. None if it is not filtered."""
     on_copy: Annotated[bool, Else(False)] = False  # noqa: FBT003
     """Whether it was evaluated on a copy of the cluster, and so is a prediction for the cluster itself."""
+    causes: Annotated[tuple[Cause, ...], Else(())] = ()
+    """What the check declares, if it is a user's own."""
 
     @property
     def selection(self) -> Selection:
@@ -283,56 +289,6 @@ class ClusterView:
         failed = [result for result in self.results if result.verdict is Verdict.FAILED and not result.accepted]
         count = Counter(result.severity for result in failed)
         return {severity: count[severity] for severity in SEVERITIES if count[severity]}
-
-
-@dataclass
-class RunView:
-    """One run or shard, as recorded. ``duration`` is in seconds, or None if the run did not end."""
-
-    id: Words
-    owner: Words = ""
-    shard: Words = ""
-    tool_version: Words = ""
-    python: Words = ""
-    argv: _Texts = ()
-    clusters: _Texts = ()
-    uids: Annotated[dict[str, str], Else({})] = field(default_factory=dict)
-    """The UID of each cluster by name. Empty for a cluster that the run created."""
-    started: str = ""
-    ended: str = ""
-    exitstatus: Annotated[int | None, Else(None)] = None
-    duration: Number = None
-    interrupted: Annotated[bool, BeforeValidator(bool)] = False
-    crashed: bool = False
-    results: Count = 0
-    other_failures: Annotated[int | None, Else(None)] = None
-    """The number of pytest failures without a result, such as tests without a cluster. None if unknown."""
-    namespaces: _Texts = ()
-    """The values of ``--namespace``."""
-    teams: _Texts = ()
-    """The values of ``--team``."""
-
-
-@dataclass(frozen=True)
-class Digest:
-    """Identifies a record. ``verified`` means an intact hash chain. A truncated last line counts only as a crash."""
-
-    path: Path
-    head: str
-    length: int
-    verified: bool
-    problems: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
-class Teardown:
-    """Something that could not be removed."""
-
-    what: Words
-    cluster: Words
-    problem: Words
-    remedy: Words
-    run: str
 
 
 @dataclass

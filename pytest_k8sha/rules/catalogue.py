@@ -6,10 +6,11 @@ import importlib.util
 import re
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, asdict, dataclass, field, replace
 from functools import update_wrapper
+from inspect import signature
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
@@ -18,14 +19,57 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
     from pathlib import Path
 
+    from pytest_k8sha.core.finding import Finding
+
 ATTRIBUTE = "__k8sha_check__"
 
 ID_PATTERN = re.compile(r"[A-Z]{3}-[A-Z]{3}-\d{3}")
 """``SUITE-TOPIC-NUMBER``, such as TEN-ACC-004."""
 
+_RESOURCE = re.compile(r"(?:\*|[a-z0-9]+)(?:\.[a-z0-9-]+)*")
+
 SUITES = {"TEN": "tenancy", "AVL": "availability", "FLT": "failover", "RST": "restore"}
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+OnCopy = Literal["", "configuration", "authorization", "admission", "pod-security", "acceptance", "rehearsal"]
+"""What decides a check, if its result on a copy of a cluster is also true of the cluster:
+
+- ``configuration``: the objects that it reads.
+- ``authorization``: RBAC must deny a request, whatever a webhook would do.
+- ``admission``, or ``pod-security`` for that plugin: the check fails if a request is admitted.
+- ``acceptance``: the check passes if a request is admitted.
+- ``rehearsal``: the check creates a copy of its own.
+"""
+
+
+@dataclass(frozen=True)
+class Cause:
+    """Why a check fails. Reports combine the findings of one object and one cause into a problem::
+
+        Cause("no-disruption-budget", "maintenance", "{object} {has|have} no budget", code="missing-budget")
+
+    ``name`` is part of the id of each problem, and never changes. ``consequence`` is ``broken``, ``exposed``,
+    ``maintenance``, ``loss`` or ``hygiene``. With only a name, it refers to a cause that is declared elsewhere.
+    """
+
+    name: str
+    consequence: str = ""
+    title: str = ""
+    _: KW_ONLY
+    code: str = ""
+    """The cause code of the findings, up to any colon. Empty for all codes that no other cause of the check has."""
+    object: str = ""
+    """What a problem is about: the finding's object by default, or its ``namespace``, ``binding`` or ``cluster``."""
+    remedy: str = ""
+    """Replaces the check's remedy where the findings have different remedies."""
+    cluster_wide: bool = False
+    """Whether one object affects the whole cluster."""
+    absorbs: list[str] | tuple[str, ...] = ()
+    """The causes that are symptoms of this one on the same object. Their findings join its problem."""
+
+    def as_dict(self) -> dict[str, Any]:
+        return {key: value for key, value in asdict(self).items() if value}
 
 
 @dataclass(frozen=True)
@@ -43,6 +87,13 @@ class CheckSpec:
     requires: tuple[str, ...] = ()
     clusters: int = 1
     promises: tuple[str, ...] = ()
+    causes: tuple[Cause, ...] = ()
+    reads: tuple[str, ...] = ()
+    on_copy: OnCopy = ""
+    on_manifests: Callable[[Any], Iterable[Finding]] | None = field(default=None, compare=False)
+    needs_cluster: str = ""
+    fixtures: tuple[str, ...] = ()
+    """The parameters of its function."""
 
     @property
     def suite(self) -> str:
@@ -63,6 +114,11 @@ class CheckSpec:
             "requires": list(self.requires),
             "clusters": self.clusters,
             "promises": list(self.promises),
+            "causes": [cause.as_dict() for cause in self.causes],
+            "reads": list(self.reads),
+            "on_copy": self.on_copy,
+            "on_manifests": self.on_manifests is not None,
+            "needs_cluster": self.needs_cluster,
         }
 
 
@@ -78,16 +134,33 @@ def check(
     requires: Sequence[str] = (),
     clusters: int = 1,
     promises: Sequence[str] = (),
+    causes: Sequence[Cause] = (),
+    reads: Sequence[str] = (),
+    on_copy: OnCopy = "",
+    on_manifests: Callable[[Any], Iterable[Finding]] | None = None,
+    needs_cluster: str = "",
 ) -> Callable[[F], F]:
     """Declares a test function as a check.
 
     ``id`` is SUITE-TOPIC-NUMBER and never changes; ``title`` is the promise, as a sentence that is true when the check
     passes; ``why`` is the consequence of a failure, ``remedy`` how to fix it. ``requires`` names capabilities (see
     `pytest_k8sha.clusters.capabilities`), ``promises`` the kinds of isolation that the tenancy model must promise for
-    the check to apply (see `pytest_k8sha.rules.tenancy.promises`). Raises `UsageError` for invalid values.
+    the check to apply (see `pytest_k8sha.rules.tenancy.promises`).
+
+    ``causes`` give its failures a title and a place in the to-do list. ``reads`` lists the resources that a read-only
+    check needs in the role of ``k8sha rbac``, as ``ingresses.networking.k8s.io``; those of its fixtures and of
+    ``requires`` are added. ``on_copy`` lets it run on a twin. ``on_manifests`` lets ``k8sha lint`` run it: the function
+    gets the manifests and yields findings. For a check of workloads that cannot run there, ``needs_cluster`` says what
+    manifests lack, and the linter lists it as not checked.
+
+    Raises `UsageError` for invalid values.
     """
     if not ID_PATTERN.fullmatch(id):
         raise UsageError("a check id has the form ABC-DEF-123", value=id)
+    if on_copy not in get_args(OnCopy):
+        raise UsageError(f"on_copy of {id} is not valid", value=on_copy, allowed=get_args(OnCopy)[1:])
+    if isinstance(reads, str) or not all(map(_RESOURCE.fullmatch, reads)):
+        raise UsageError(f"reads of {id} must be a list of names such as deployments.apps", value=repr(reads))
     spec = CheckSpec(
         id=id,
         title=title,
@@ -99,10 +172,15 @@ def check(
         requires=tuple(requires),
         clusters=clusters,
         promises=tuple(promises),
+        causes=tuple(causes),
+        reads=tuple(reads),
+        on_copy=on_copy,
+        on_manifests=on_manifests,
+        needs_cluster=needs_cluster,
     )
 
     def mark(function: F) -> F:
-        setattr(function, ATTRIBUTE, spec)
+        setattr(function, ATTRIBUTE, replace(spec, fixtures=tuple(signature(function).parameters)))
         return function
 
     return mark
@@ -138,6 +216,7 @@ class Catalogue:
     places: dict[str, str] = field(default_factory=dict)
     nodes: dict[str, str] = field(default_factory=dict)
     mutants: dict[str, list[str]] = field(default_factory=dict)
+    functions: dict[str, Callable[..., Any]] = field(default_factory=dict)
 
     @classmethod
     def of(cls, folders: Iterable[Path]) -> Catalogue:
@@ -169,5 +248,6 @@ class Catalogue:
             if spec.id in self.checks:
                 raise UsageError(f"two checks share an id: {self.places[spec.id]} and {path}", value=spec.id)
             self.checks[spec.id] = spec
+            self.functions[spec.id] = item
             self.places[spec.id] = f"{path.parent.name}/{path.name}"
             self.nodes[spec.id] = f"{path}::{attribute}"

@@ -4,113 +4,122 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import ReadRule, systems
 from pytest_k8sha.rules.catalogue import SUITES
+from pytest_k8sha.rules.check_index import installed_checks
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
+
+    from pytest_k8sha.rules.catalogue import CheckSpec
 
 NAME = "k8sha-observe"
 EVERY = " ".join(SUITES.values())
 READING = ("get", "list", "watch")
 
-READS = (
-    # Read by every run, and by the diagnosis of a failed check.
-    ("", "configmaps events limitranges namespaces nodes persistentvolumeclaims pods resourcequotas services", EVERY),
-    ("discovery.k8s.io", "endpointslices", EVERY),
-    ("metrics.k8s.io", "nodes pods", EVERY),
-    ("networking.k8s.io", "networkpolicies", EVERY),
-    ("rbac.authorization.k8s.io", "clusterrolebindings clusterroles rolebindings roles", EVERY),
-    ("", "persistentvolumes", "tenancy availability"),
-    ("", "serviceaccounts", "tenancy"),
-    ("", "secrets", "tenancy availability restore"),
-    # Objects whose visibility to tenants is checked.
-    ("apiextensions.k8s.io", "customresourcedefinitions", "tenancy availability"),
-    ("certificates.k8s.io", "clustertrustbundles", "tenancy"),
-    ("coordination.k8s.io", "leases", "tenancy availability failover"),
-    ("events.k8s.io", "events", "tenancy"),
-    (
-        "gateway.networking.k8s.io",
-        "gatewayclasses gateways grpcroutes httproutes listenersets referencegrants tcproutes tlsroutes udproutes",
-        "tenancy availability",
-    ),
-    ("networking.k8s.io", "ingressclasses ingresses", "tenancy availability failover"),
-    ("node.k8s.io", "runtimeclasses", "tenancy"),
-    ("scheduling.k8s.io", "priorityclasses", "tenancy"),
-    ("storage.k8s.io", "storageclasses volumeattachments", "tenancy"),
-    # Policies that isolate tenants.
-    (
-        "admissionregistration.k8s.io",
-        "validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations",
-        "tenancy",
-    ),
-    ("flowcontrol.apiserver.k8s.io", "flowschemas prioritylevelconfigurations", "tenancy"),
-    ("multitenancy.example.com", "tenants", "tenancy"),
-    ("policy.networking.k8s.io", "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies", "tenancy"),
-    # Workloads, and what protects them.
-    ("admissionregistration.k8s.io", "mutatingwebhookconfigurations validatingwebhookconfigurations", "availability"),
-    ("apps", "daemonsets deployments replicasets statefulsets", "availability failover"),
-    ("autoscaling", "horizontalpodautoscalers", "availability"),
-    ("policy", "poddisruptionbudgets", "availability failover"),
-    ("", "replicationcontrollers", "availability"),
-    # What a new pod needs, and what a twin copies.
-    ("", "serviceaccounts", "availability"),
-    (
-        "admissionregistration.k8s.io",
-        (
-            "mutatingadmissionpolicies mutatingadmissionpolicybindings validatingadmissionpolicies "
-            "validatingadmissionpolicybindings"
-        ),
-        "availability",
-    ),
-    ("apiregistration.k8s.io", "apiservices", "availability"),
-    ("apps", "controllerrevisions", "availability"),
-    ("batch", "cronjobs jobs", "availability"),
-    ("flowcontrol.apiserver.k8s.io", "flowschemas prioritylevelconfigurations", "availability"),
-    ("networking.k8s.io", "servicecidrs", "availability"),
-    ("node.k8s.io", "runtimeclasses", "availability"),
-    ("resource.k8s.io", "deviceclasses resourceclaims resourceclaimtemplates resourceslices", "availability"),
-    ("scheduling.k8s.io", "priorityclasses", "availability"),
-    ("storage.k8s.io", "csidrivers csinodes csistoragecapacities storageclasses volumeattachments", "availability"),
-    # Workloads that several clusters share.
-    ("batch", "cronjobs jobs", "failover"),
-    ("networking.k8s.io", "servicecidrs", "failover"),
-    # A backup is compared with the objects of every kind.
-    ("", "endpoints persistentvolumes podtemplates replicationcontrollers serviceaccounts", "restore"),
-    *(
-        (group, "*", "restore")
-        for group in (
-            "admissionregistration.k8s.io",
-            "apiextensions.k8s.io",
-            "apiregistration.k8s.io",
-            "apps",
-            "autoscaling",
-            "batch",
-            "certificates.k8s.io",
-            "coordination.k8s.io",
-            "discovery.k8s.io",
-            "events.k8s.io",
-            "flowcontrol.apiserver.k8s.io",
-            "networking.k8s.io",
-            "node.k8s.io",
-            "policy",
-            "rbac.authorization.k8s.io",
-            "resource.k8s.io",
-            "scheduling.k8s.io",
-            "storage.k8s.io",
-        )
-    ),
+
+def of_group(names: str, group: str = "") -> tuple[str, ...]:
+    """Returns several resources of one API group in the form that ``@check(reads=…)`` takes."""
+    return tuple(f"{name}.{group}" if group else name for name in names.split())
+
+
+EVERY_RUN = (
+    *of_group("configmaps events limitranges namespaces nodes persistentvolumeclaims pods resourcequotas services"),
+    *of_group("clusterrolebindings clusterroles rolebindings roles", "rbac.authorization.k8s.io"),
+    *of_group("nodes pods", "metrics.k8s.io"),
+    "endpointslices.discovery.k8s.io",
+    "networkpolicies.networking.k8s.io",
 )
-"""API group, resources and suites: what the checks of a suite read at the impact *observe*. A rule for a group that a
-cluster does not serve has no effect."""
+"""What every run reads, also for the diagnosis of a failed check."""
+WORKLOADS = (
+    *of_group("daemonsets deployments replicasets statefulsets", "apps"),
+    *of_group("persistentvolumes replicationcontrollers"),
+    "customresourcedefinitions.apiextensions.k8s.io",
+    "horizontalpodautoscalers.autoscaling",
+    "ingresses.networking.k8s.io",
+    "poddisruptionbudgets.policy",
+)
+"""What the inventory of a cluster reads."""
+ROUTES = (
+    *of_group("ingressclasses ingresses", "networking.k8s.io"),
+    *of_group("gatewayclasses gateways listenersets referencegrants", "gateway.networking.k8s.io"),
+    *of_group("grpcroutes httproutes tcproutes tlsroutes udproutes", "gateway.networking.k8s.io"),
+)
+VALIDATION = of_group(
+    "validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations",
+    "admissionregistration.k8s.io",
+)
+_NEW_PODS = (
+    *WORKLOADS,
+    *VALIDATION,
+    *of_group(
+        "mutatingadmissionpolicies mutatingadmissionpolicybindings mutatingwebhookconfigurations",
+        "admissionregistration.k8s.io",
+    ),
+    *of_group("cronjobs jobs", "batch"),
+    *of_group("deviceclasses resourceclaims resourceclaimtemplates resourceslices", "resource.k8s.io"),
+    *of_group("csidrivers csinodes csistoragecapacities storageclasses volumeattachments", "storage.k8s.io"),
+    "priorityclasses.scheduling.k8s.io",
+    "runtimeclasses.node.k8s.io",
+    "serviceaccounts",
+)
+_COPY = (
+    *_NEW_PODS,
+    *ROUTES,
+    *of_group("flowschemas prioritylevelconfigurations", "flowcontrol.apiserver.k8s.io"),
+    "apiservices.apiregistration.k8s.io",
+    "controllerrevisions.apps",
+    "servicecidrs.networking.k8s.io",
+)
+_BACKED_UP_GROUPS = (
+    "admissionregistration.k8s.io apiextensions.k8s.io apiregistration.k8s.io apps autoscaling batch "
+    "certificates.k8s.io coordination.k8s.io discovery.k8s.io events.k8s.io flowcontrol.apiserver.k8s.io "
+    "networking.k8s.io node.k8s.io policy rbac.authorization.k8s.io resource.k8s.io scheduling.k8s.io storage.k8s.io"
+)
+FIXTURES = {
+    "inventory": WORKLOADS,
+    "restarts": _NEW_PODS,
+    "rehearsal": _COPY,
+    "sweep": _COPY,
+    "upgrade": _COPY,
+    "tenants": ("serviceaccounts", "tenants.multitenancy.example.com"),
+    "fleet_overview": (*of_group("daemonsets deployments", "apps"), "leases.coordination.k8s.io"),
+    "manifest_backup": (
+        *of_group("endpoints persistentvolumes podtemplates replicationcontrollers secrets serviceaccounts"),
+        *(f"*.{group}" for group in _BACKED_UP_GROUPS.split()),
+    ),
+}
+"""What the fixtures of read-only checks read."""
 
 IMPERSONATED = ("users", "groups", "serviceaccounts")
 
 
-def _read_rules() -> list[ReadRule]:
-    """Returns the rules of `READS` and of the installed systems."""
-    core = (ReadRule(group, resources.split(), suites.split()) for group, resources, suites in READS)
-    return [*core, *(rule for system in systems() for rule in system.reads)]
+def reads_of(spec: CheckSpec) -> set[str]:
+    """Returns what a check reads: its ``reads``, the kinds that it requires, and the resources of its fixtures."""
+    required = (need.removeprefix("kind:") for need in spec.requires if need.startswith("kind:"))
+    return {
+        *EVERY_RUN,
+        *spec.reads,
+        *required,
+        *(name for fixture in spec.fixtures for name in FIXTURES.get(fixture, ())),
+    }
+
+
+def _read_rules() -> Iterator[ReadRule]:
+    """Yields what the read-only checks and the installed systems read. A rule for a group that a cluster does not serve
+    has no effect."""
+    names = {
+        (spec.suite, name)
+        for spec in installed_checks().values()
+        if spec.impact is Impact.OBSERVE
+        for name in reads_of(spec)
+    }
+    for suite, name in names:
+        resource, _, group = name.partition(".")
+        yield ReadRule(group, [resource], [suite])
+    for system in systems():
+        yield from system.reads
 
 
 def readable(suites: Collection[str]) -> dict[str, list[str]]:

@@ -24,7 +24,7 @@ HABITS = {
 
 KINDS = ("manual", "check titles", "options and commands", "lint rules")
 
-MADE = {"checks.md", "matrix.md", "options.md", "chaos-lint.md"}
+MADE = {"checks.md", "matrix.md", "options.md", "chaos-lint.md", "lint-rules.md"}
 """Pages that `ci/docs` and `k8sha chaos rules` make from other texts."""
 
 

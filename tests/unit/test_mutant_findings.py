@@ -41,6 +41,7 @@ def test_each_expected_code_has_a_cause_in_the_table_of_its_check(expected_codes
 def test_each_expected_code_occurs_in_the_source(expected_codes):
     """Most checks have one row for all of their codes, so the table alone would accept a misspelt code."""
     source = "\n".join(path.read_text() for path in Path(pytest_k8sha.__file__).parent.rglob("*.py"))
+    source = re.sub(r"(?s)\n    causes=\[.*?\],\n", "", source)
     literals = set(re.findall(r"""(?<=["'])[a-z][a-z0-9-]*(?=["':{])""", source))
     # Some codes are composed, as in f"{scope}-admitted:{name}" and f"policy-{action}".
     literals |= {"monitors-share-node", "not-available", "policy-removed", "policy-weakened", "wrong-weights"}

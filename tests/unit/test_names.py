@@ -66,7 +66,7 @@ LIMITS = {
     "faults": 26,
     "plugin": 5,
     "reports": 15,
-    "rules": 36,
+    "rules": 38,
     "suites": 35,
     "systems": 22,
 }

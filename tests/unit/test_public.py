@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest_k8sha
 
 PUBLIC = [
+    "Cause",
     "Cluster",
     "Finding",
     "Fleet",

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from k8sha_memcached import API_VERSION
-from pytest_k8sha.extension import Object, Problem, resource_check
+from pytest_k8sha.extension import Cause, Object, Problem, resource_check
 
 
 @resource_check(
@@ -14,6 +14,7 @@ from pytest_k8sha.extension import Object, Problem, resource_check
     severity="high",
     why="When the only replica restarts, every request goes to the database.",
     remedy="Set spec.replicas to 2 or more.",
+    causes=[Cause("memcached-not-redundant", "maintenance", "{object} {is|are} not redundant")],
 )
 def check_replicas(memcached: Object) -> Iterator[Problem]:
     replicas = memcached.get("spec", {}).get("replicas", 1)

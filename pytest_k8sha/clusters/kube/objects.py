@@ -24,14 +24,17 @@ def group_of(obj: Mapping[str, Any]) -> str:
 
 
 def name_of(obj: Mapping[str, Any]) -> str:
+    """Returns ``metadata.name``."""
     return str(obj["metadata"]["name"])
 
 
 def labels_of(obj: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the labels; empty if there are none."""
     return (obj.get("metadata") or {}).get("labels") or {}
 
 
 def annotations_of(obj: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the annotations; empty if there are none."""
     return (obj.get("metadata") or {}).get("annotations") or {}
 
 
@@ -64,6 +67,7 @@ def is_terminated(pod: Mapping[str, Any]) -> bool:
 
 
 def is_being_deleted(obj: Mapping[str, Any]) -> bool:
+    """Returns whether the object has a deletion timestamp."""
     return bool(obj["metadata"].get("deletionTimestamp"))
 
 

@@ -34,7 +34,7 @@ class GitEngine(HubEngine):
         if self.plan.source is None:
             raise NotEvaluated(
                 f"the engine {self.name} deploys from Git, and the federation plan names no source",
-                remedy="commit the folder that docs/federation.md shows, and add source: {repository: …, path: …}",
+                remedy="commit the folder that docs/multi-cluster.md shows, and add source: {repository: …, path: …}",
             )
         return self.plan.source
 

@@ -27,7 +27,7 @@ from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride,
 from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
@@ -286,6 +286,7 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
     remedy="Delete it in the cluster that the finding names, and find out why its agent did not.",
     controls=CHANGE_CONTROLS,
     clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def check_removal(course: PropagationResult, judge: Judge) -> None:
     judge_arrival(judge, course, ["removal"])
@@ -301,6 +302,7 @@ def check_removal(course: PropagationResult, judge: Judge) -> None:
     remedy="Read the status that the engine reports for the cluster that the finding names, and check its agent there.",
     controls=CHANGE_CONTROLS,
     clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")) -> None:
     """Checks that each round reached each cluster within the limit, as observed in that cluster."""
@@ -341,6 +343,7 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
     remedy="Compare the override or the placement of the engine with the object in the cluster that the finding names.",
     controls=CHANGE_CONTROLS,
     clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     """Checks that the clusters are identical except for their overrides, and that those have the declared values."""
@@ -371,6 +374,7 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     remedy="The managedFields of the object name the last writer; let only one of the controllers manage the object.",
     controls=CHANGE_CONTROLS,
     clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
     """Checks that no change was reverted after it arrived."""

@@ -230,7 +230,7 @@ ACTIONS: dict[str, dict[str, str]] = {
 class Spec(_Model):
     """The fault, its targets, its duration and its safety limits."""
 
-    action: str = Field(description="the fault; docs/experiments.md lists the actions of each block")
+    action: str = Field(description="the fault; docs/fault-injection.md lists the actions of each block")
     members: Members | None = None
     nodes: Nodes | None = None
     pods: Pods | None = None

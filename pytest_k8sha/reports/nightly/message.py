@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 SHOWN = 4
 """The maximum number of entries of the to-do list in a notification, and of problems for each."""
 IN_DATA = 100
-_NOT_IN_DATA = frozenset({"fix", "object", "related", "location"})
+_NOT_IN_DATA = frozenset({"fix", "object", "related", "location", "symptom_of"})
 _PROBLEM_FIELDS = ("id", "cause", "title", "severity", "cluster", "object", "namespace", "team", "remedy", "checks")
 
 

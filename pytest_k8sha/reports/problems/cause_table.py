@@ -1,29 +1,38 @@
-"""Reads the table of causes: the files in ``causes/``, and ``causes.toml`` of each system."""
+"""The table of causes: those that checks declare, ``shared_causes.toml``, and ``causes.toml`` of other systems."""
 
 from __future__ import annotations
 
 import logging
 import re
 import tomllib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.registry import systems
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.problems.model import Consequence
+from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.check_index import bundled_checks
+from pytest_k8sha.rules.system_checks import CHECKS
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
     from pytest_k8sha.core.registry import System
     from pytest_k8sha.reports.findings import Offender
+    from pytest_k8sha.rules.catalogue import Cause as Declared
+
+SHARED = Path(__file__).with_name("shared_causes.toml")
+_REMEDY = "correct the cause, or upgrade the package that provides it"
 
 FALLBACK_PREFIX = "failed-"
-"""Starts the names of causes that are in no file."""
+"""Starts the names of causes that are not declared."""
 
 _NAME = re.compile(rf"(?![0-9a-f]{{8}}$|[a-z]{{3}}-[a-z]{{3}}-\d{{3}}$|{FALLBACK_PREFIX})[a-z][a-z0-9-]*")
 """Commands take the name of a cause, the id of a problem and the id of a check in the same argument."""
@@ -42,7 +51,7 @@ _Title = Annotated[str, Field(pattern=r"\{object\}")]
 
 
 class Cause(BaseModel):
-    """One table of a file of causes. docs/writing-checks.md describes the keys."""
+    """A cause with all its checks. docs/writing-checks.md describes the keys."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -57,12 +66,12 @@ class Cause(BaseModel):
     absorbs: tuple[str, ...] = ()
     only_if: dict[str, str] = {}
     title_with: dict[str, _Title] = {}
-    only_if_field: dict[str, str] = {}
+    only_if_marked: tuple[str, ...] = ()
 
 
 @dataclass
 class CauseTable:
-    """The causes by name, in the order of their files."""
+    """The causes by name. Where two absorb the same symptom, the first one gets it."""
 
     causes: dict[str, Cause] = field(default_factory=dict)
     rows: dict[str, dict[str, tuple[Cause, int]]] = field(default_factory=dict)
@@ -71,28 +80,55 @@ class CauseTable:
 
     def add(self, path: Path) -> None:
         """Adds the causes of a file. Raises `UsageError`, and adds nothing, if it is invalid."""
-        causes = _read(path)
-        claimed_rows = {f"{check} {code}".strip() for check, codes in self.rows.items() for code in codes}
+        self._add(_read(path), f"{path} is not a valid file of causes")
+
+    def add_checks(self, checks: Mapping[str, Sequence[Declared]], shared: Mapping[str, Any] | None = None) -> None:
+        """Adds the causes that checks declare. Raises `UsageError`, and adds nothing, if one is invalid.
+
+        ``shared`` has the tables of causes that the checks only name. Their ``checks`` are the rows that come first.
+        """
+        tables = {name: {**table, "checks": [*table.get("checks", ())]} for name, table in (shared or {}).items()}
+        rows = [(f"{check} {cause.code}".strip(), cause) for check, causes in checks.items() for cause in causes]
         errors = []
+        for row, cause in sorted(rows, key=lambda item: not item[1].title):  # a check with a title comes first
+            if cause.title:
+                if cause.name in tables:
+                    errors.append(f"{row}: another check declares {cause.name}; give only its name")
+                tables[cause.name] = {**replace(cause, code="").as_dict(), "checks": []}
+            if cause.name not in tables and cause.name not in self.causes:
+                errors.append(f"{row}: there is no cause {cause.name}; give it a consequence and a title")
+            elif cause.name in tables and row not in tables[cause.name]["checks"]:
+                tables[cause.name]["checks"].append(row)
+        self._add(tables, "a check declares an invalid cause", errors)
+        for row, cause in rows:
+            if cause.name not in tables:
+                self._add_row(row, self.causes[cause.name], len(self.causes[cause.name].checks))
+
+    def _add(self, tables: Mapping[str, Any], heading: str, errors: Sequence[str] = ()) -> None:
+        causes, errors = _validate(tables, errors)
+        claimed_rows = {f"{check} {code}".strip() for check, codes in self.rows.items() for code in codes}
         for cause in causes.values():
             if cause.name in self.causes:
-                errors.append(f"{cause.name}: another file has a cause of this name")
+                errors.append(f"{cause.name}: there is already a cause of this name")
             for row in cause.checks:
                 if row in claimed_rows:
                     errors.append(f"{cause.name}.checks: {row} already has a cause")
                 claimed_rows.add(row)
-            unknown = [name for name in cause.absorbs if name not in causes and name not in self.causes]
+            unknown = [name for name in cause.absorbs if name not in tables and name not in self.causes]
             errors += [f"{cause.name}.absorbs: there is no cause {name}" for name in unknown]
-            symptoms = (*cause.only_if, *cause.only_if_field, *cause.title_with)
+            symptoms = (*cause.only_if, *cause.only_if_marked, *cause.title_with)
             unabsorbed = [name for name in symptoms if name not in cause.absorbs]
             errors += [f"{cause.name}: {name} is not in absorbs" for name in unabsorbed]
         if errors:
-            raise _invalid(path, errors)
+            raise UsageError(f"{heading}: {'; '.join(errors)}", remedy=_REMEDY)
         self.causes |= causes
         for cause in causes.values():
             for position, row in enumerate(cause.checks):
-                check, _, code = row.partition(" ")
-                self.rows.setdefault(check, {})[code] = cause, position
+                self._add_row(row, cause, position)
+
+    def _add_row(self, row: str, cause: Cause, position: int) -> None:
+        check, _, code = row.partition(" ")
+        self.rows.setdefault(check, {})[code] = cause, position
 
     def find(self, finding: Offender) -> tuple[Cause, int] | None:
         """Returns the most specific row for a finding. One from a release without codes is matched by its text."""
@@ -104,12 +140,15 @@ class CauseTable:
         return rows.get(code)
 
 
-def _read(path: Path) -> dict[str, Cause]:
+def _read(path: Path) -> dict[str, Any]:
     try:
-        tables = tomllib.loads(path.read_text("utf-8"))
+        return tomllib.loads(path.read_text("utf-8"))
     except (OSError, ValueError) as error:
-        raise _invalid(path, [str(error)]) from None
-    causes, errors = {}, []
+        raise UsageError(f"{path} is not a valid file of causes: {error}", remedy=_REMEDY) from None
+
+
+def _validate(tables: Mapping[str, Any], earlier_errors: Sequence[str]) -> tuple[dict[str, Cause], list[str]]:
+    causes, errors = {}, [*earlier_errors]
     for name, table in tables.items():
         if not _NAME.fullmatch(name):
             errors.append(
@@ -120,22 +159,13 @@ def _read(path: Path) -> dict[str, Cause]:
             causes[name] = Cause.model_validate({**table, "name": name} if isinstance(table, dict) else table)
         except ValidationError as error:
             errors += [f"{'.'.join(map(str, (name, *item['loc'])))}: {item['msg']}" for item in error.errors()]
-    if errors:
-        raise _invalid(path, errors)
-    return causes
-
-
-def _invalid(path: Path, errors: list[str]) -> UsageError:
-    return UsageError(
-        f"{path} is not a valid file of causes: {'; '.join(errors)}",
-        remedy="correct the file, or upgrade the package that provides it",
-    )
+    return causes, errors
 
 
 def cause_table() -> CauseTable:
-    """Returns the causes of the core and of all installed systems.
+    """Returns the causes of the bundled checks and of all installed systems.
 
-    An invalid file of a third-party system is logged and ignored: it must not cost a finished run its report.
+    Invalid causes of a third-party system are logged and ignored: they must not cost a finished run its report.
     """
     return _cause_table(systems())
 
@@ -143,15 +173,18 @@ def cause_table() -> CauseTable:
 @cache
 def _cause_table(installed: tuple[System, ...]) -> CauseTable:
     table = CauseTable()
-    for path in sorted(Path(__file__).with_name("causes").glob("*.toml")):
-        table.add(path)
-    for system in sorted(installed, key=lambda system: not system.built_in):
-        path = Path(import_module(system.package).__path__[0], "causes.toml")
+    table.add_checks({spec.id: spec.causes for spec in bundled_checks().values()}, _read(SHARED))
+    for system in installed:
         try:
-            if path.exists():
-                table.add(path)
-        except UsageError as error:
-            if system.built_in:
-                raise
+            if not system.built_in:
+                _add_system(table, system)
+        except K8shaError as error:
             logging.getLogger(__name__).warning("k8sha ignores the causes of the system %s: %s", system.name, error)
     return table
+
+
+def _add_system(table: CauseTable, system: System) -> None:
+    path = Path(import_module(system.package).__path__[0], "causes.toml")
+    if path.exists():
+        table.add(path)
+    table.add_checks({spec.id: spec.causes for spec in map(spec_of, CHECKS.of([system])) if spec})

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.errors import LOG, UsageError
 from pytest_k8sha.core.model import ObjectRef, Severity
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings
@@ -13,7 +15,7 @@ from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, 
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.owners import namespace_of_ref
-from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, cause_table
+from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, CauseTable, cause_table
 from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
 from pytest_k8sha.reports.problems.objects import problem_object
@@ -116,14 +118,14 @@ def _urgency(problem: Problem) -> tuple[int, int, bool, int, str, str, str]:
 
 def _classified(model: ReportModel) -> Iterator[tuple[ObjectRef, Cause, _Member]]:
     """Yields each failed finding with its object and cause."""
-    table, foreign = cause_table(), foreign_clusters(model)
+    foreign = foreign_clusters(model)
     bindings: dict[tuple[str, str], dict[str, ObjectRef]] = {}
     unbound: list[tuple[Cause, _Member]] = []
     for drill in () if model.selection else model.failed_drills:  # a drill belongs to no team or namespace
         for finding in of_result(drill, foreign=False):
             yield legacy_findings.parse_ref(drill.nodeid), _FAILED_DRILL, _Member(0, finding, drill)
     for result in model.results:
-        fallback = None
+        fallback, table = None, _table_for(result)
         for finding in of_result(result, foreign=result.cluster in foreign):
             if not result.check:
                 yield ObjectRef.for_name(result.nodeid, "Test"), _FAILED_TEST, _Member(0, finding, result)
@@ -146,8 +148,20 @@ def _classified(model: ReportModel) -> Iterator[tuple[ObjectRef, Cause, _Member]
         yield blamed[0] if len(blamed) == 1 else problem_object(member.finding, cause.object), cause, member
 
 
+def _table_for(result: Result) -> CauseTable:
+    """The causes of a user's own check are in its record."""
+    if not result.causes:
+        return cause_table()
+    table = CauseTable(dict(cause_table().causes))
+    try:
+        table.add_checks({result.check: result.causes})
+    except UsageError as error:
+        logging.getLogger(LOG).warning("k8sha ignores the causes of %s: %s", result.check, error)
+    return table
+
+
 def _unknown_cause(result: Result) -> Cause:
-    """Returns the cause for a check that is in no file of causes. Its suite and severity suggest the consequence."""
+    """Returns the cause for a check that declares none. Its suite and severity suggest the consequence."""
     consequence = Consequence.EXPOSED if result.check.startswith("TEN") else Consequence.LOSS
     if severity_rank(result.severity) < Severity.HIGH:
         consequence = Consequence.HYGIENE
@@ -171,7 +185,7 @@ def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]
 
 def _absorbs(cause: Cause, symptom: str, finding: Offender) -> bool:
     """Whether the first finding of a symptom meets the conditions of a cause."""
-    if cause.only_if_field.get(symptom) not in {None, finding.location.field}:
+    if symptom in cause.only_if_marked and finding.symptom_of != cause.name:
         return False
     return legacy_findings.meets(cause.only_if.get(symptom, ""), finding.seen)
 

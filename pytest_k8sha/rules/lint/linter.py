@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.core import garbage_collection
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint import (
     api_versions,
     config_files,
@@ -162,18 +161,13 @@ def _by_object(manifests: Sequence[Manifest]) -> dict[tuple[str, str, str], Mani
     return {(manifest.kind, manifest.namespace, manifest.name): manifest for manifest in ordered}
 
 
-def _named_by(subject: str) -> ObjectRef | None:
-    match = re.match(r"(\w+) (\S+)/([^\s:,]+)", subject)
-    return ObjectRef(match[1], match[3], match[2]) if match else None
-
-
 def _judge(applied: ManifestSet, inputs: rule_runner.Inputs, result: Result) -> Iterator[LintFinding]:
     manifests, fixer = _by_object(applied.manifests), fixes.Fixer(applied)
     unchecked = {id(manifest): manifest for manifest in applied.manifests}
     for check, outcome in rules.judge(applied):
         if outcome.verdict is Verdict.NOT_EVALUATED:
             continue
-        ref = outcome.object or _named_by(outcome.subject)
+        ref = outcome.object
         manifest = manifests.get((ref.kind, ref.namespace, str(ref.name))) if ref else None
         unchecked.pop(id(manifest), None)
         if outcome.verdict is Verdict.INCONCLUSIVE:

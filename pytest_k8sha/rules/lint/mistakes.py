@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
 from pytest_k8sha.rules.lint.engine.finding import Rule
 
 NOT_EXPANDED = Rule(
@@ -76,6 +74,3 @@ STORAGE = Rule(
     "Claims stay pending, or the loss of one node loses data.",
     "make the storage class, the pool and the nodes agree",
 )
-
-if TYPE_CHECKING:
-    Mistake = Any

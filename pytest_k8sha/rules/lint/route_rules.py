@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.rules.workloads import conflicts
+from pytest_k8sha.rules.workloads.manifests import unknown_services
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -19,3 +22,16 @@ def references(applied: ManifestSet) -> Iterator[Finding]:
     """Checks that the routes in the manifests refer to objects that exist."""
     for linter in ROUTE_LINTERS:
         yield from linter(applied)
+
+
+def backends(applied: ManifestSet) -> Iterator[Finding]:
+    """Checks that the routes and Ingresses in the manifests refer to Services that exist."""
+    yield from references(applied)
+    checkable = []
+    for ingress in applied.inventory.ingresses:
+        namespace = ingress["metadata"]["namespace"]
+        if applied.shows_services(namespace):
+            checkable.append(ingress)
+        else:
+            yield unknown_services(ingress, namespace)
+    yield from conflicts.ingress_backends(replace(applied.inventory, ingresses=checkable))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field, replace
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.lint import skipped
@@ -143,7 +143,7 @@ def unchecked_in(config_map: Object, formats: Iterable[TextFormat] = TEXT_FORMAT
 
 def lint_config_maps(
     config_maps: Iterable[Object], formats: Iterable[TextFormat] = TEXT_FORMATS
-) -> tuple[list[Object], list[Any]]:
+) -> tuple[list[Object], list[Finding]]:
     """Returns the ConfigMaps that hold such a file that was checked, and the mistakes in them."""
     locations = {
         file: FieldPath(config_map, ("data", key))

@@ -10,7 +10,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.denial import WEBHOOK
 from pytest_k8sha.rules.workloads.namespaces import is_system
@@ -158,7 +158,7 @@ def owner_label(metas: Iterable[Mapping[str, Any]]) -> str:
         key
         for meta in metas
         for key, value in (meta.get("labels") or {}).items()
-        if value and _last_word(key) in OWNER_WORDS and not is_managed_label(key)
+        if value and _last_word(key) in OWNER_WORDS and not is_managed_label(key) and key != LABEL_OWNER
     )
     return min(counts, key=lambda key: (-counts[key], OWNER_WORDS.index(_last_word(key)), key), default="")
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, scale_to_zero
 from pytest_k8sha.rules.workloads.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.controls import CAPACITY
@@ -22,11 +23,22 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 
 WARM_UP = 300.0
 """Seconds that an autoscaler may wait for its first metrics."""
+
+
+def _autoscalers_in(manifests: Manifests) -> Iterator[Finding]:
+    scalers = []
+    for scaler in manifests.inventory.autoscalers:
+        if not manifests.shows_pods(scaler["metadata"]["namespace"]):  # its target may be in other manifests
+            scaler = {**scaler, "spec": {**scaler["spec"], "scaleTargetRef": {}}}
+        if scaler["kind"] == "HorizontalPodAutoscaler":
+            scalers.append(scaler)
+    return autoscalers(replace(manifests.inventory, autoscalers=scalers), real=False)
 
 
 @check(
@@ -37,6 +49,18 @@ WARM_UP = 300.0
     why="An autoscaler without a target, a range or requests does nothing when the load rises.",
     remedy="Correct the target, the range or the requests that the finding names.",
     controls=CAPACITY,
+    on_manifests=_autoscalers_in,
+    causes=[
+        Cause("autoscaler-cannot-scale"),
+        Cause(
+            "autoscaler-minimum",
+            "maintenance",
+            "{object} can scale down to a single replica",
+            code="autoscaler:min-replicas-too-low",
+            remedy="Set minReplicas to at least 2.",
+        ),
+    ],
+    on_copy="configuration",
 )
 def check_autoscalers(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
     require(inventory.autoscalers, "HorizontalPodAutoscaler")

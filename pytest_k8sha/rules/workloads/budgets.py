@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import operators, remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.budget_arithmetic import (
     bound,
@@ -24,7 +24,7 @@ from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
 from pytest_k8sha.rules.workloads.model import require, subject
-from pytest_k8sha.rules.workloads.objects import owner_of
+from pytest_k8sha.rules.workloads.objects import owner_of, value_at
 from pytest_k8sha.rules.workloads.updates import rollout
 
 if TYPE_CHECKING:
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 __all__ = ["bound", "coverage", "desired_healthy", "rollout", "satisfiable", "scaled", "selected_replicas"]
@@ -39,6 +40,13 @@ __all__ = ["bound", "coverage", "desired_healthy", "rollout", "satisfiable", "sc
 _ONE_BUDGET = "exactly one PodDisruptionBudget matches the pods of a workload"
 _LISTED = 5
 """The maximum number of objects that a message lists."""
+
+
+def _coverage_in(manifests: Manifests) -> Iterator[Finding]:
+    for finding in coverage(manifests.inventory):
+        if finding.is_failed and not manifests.complete:
+            finding = finding.as_inconclusive("its budget may be in a manifest that cannot be read")
+        yield finding
 
 
 @check(
@@ -52,6 +60,12 @@ _LISTED = 5
     ),
     remedy=("Create one PodDisruptionBudget with maxUnavailable: 1 for each workload of two or more replicas."),
     controls=REDUNDANCY,
+    on_manifests=_coverage_in,
+    causes=[
+        Cause("no-disruption-budget", "maintenance", "{object} {has|have} no PodDisruptionBudget"),
+        Cause("overlapping-budgets", code="overlapping-budgets"),
+    ],
+    on_copy="configuration",
 )
 def check_coverage(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, coverage(inventory), fix_coverage))
@@ -120,6 +134,18 @@ def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
     why="A budget that allows no eviction blocks every drain, and with it every upgrade and repair of nodes.",
     remedy="Set maxUnavailable: 1, and run more replicas than must stay available.",
     controls=REDUNDANCY,
+    on_manifests=lambda manifests: satisfiable(manifests.inventory),
+    causes=[
+        Cause("blocks-drain"),
+        Cause(
+            "budget-protects-nothing",
+            "maintenance",
+            "{object} {has|have} a PodDisruptionBudget that lets a drain evict every pod",
+            code="protects-no-pod",
+            remedy="Set maxUnavailable: 1 in the PodDisruptionBudget.",
+        ),
+    ],
+    on_copy="configuration",
 )
 def check_satisfiable(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, satisfiable(inventory), fix_budget))
@@ -199,6 +225,7 @@ def _satisfiable(budget: Object, owners: Sequence[Workload | ObjectRef], expecte
         related=owners,
         field=bound_field(budget),
         code="blocks-eviction" if allowed < 1 else "protects-no-pod",
+        symptom_of="single-replica" if expected == 1 and value_at(budget, "spec.minAvailable") == 1 else "",
     )
 
 

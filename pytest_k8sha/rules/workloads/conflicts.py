@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.results import code_of, require
@@ -77,22 +77,6 @@ def _backend_problem(service: Object | None, backend: Object) -> str:
     return f"its backend Service {name} has no port {expected}"
 
 
-@check(
-    "AVL-SEL-003",
-    "No two workloads of a namespace select the same pods",
-    severity="high",
-    impact="observe",
-    why=("The Service of one workload sends traffic to the pods of the other, and budgets and autoscalers count both."),
-    remedy=(
-        "Give the pods of each workload a label of their own, and select by it. A selector is immutable: create the "
-        "workload under a new name, and delete the old one when the new pods are ready."
-    ),
-    controls=REDUNDANCY,
-)
-def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
-    judge.add(shared_selectors(inventory))
-
-
 @remedies.for_any_kind
 def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     """No workload selects the pods of another one in its namespace."""
@@ -129,6 +113,25 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
 
 
 @check(
+    "AVL-SEL-003",
+    "No two workloads of a namespace select the same pods",
+    severity="high",
+    impact="observe",
+    why=("The Service of one workload sends traffic to the pods of the other, and budgets and autoscalers count both."),
+    remedy=(
+        "Give the pods of each workload a label of their own, and select by it. A selector is immutable: create the "
+        "workload under a new name, and delete the old one when the new pods are ready."
+    ),
+    controls=REDUNDANCY,
+    on_manifests=lambda manifests: shared_selectors(manifests.inventory),
+    causes=[Cause("overlapping-selectors", "maintenance", "{object} {selects|select} the pods of another workload")],
+    on_copy="configuration",
+)
+def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
+    judge.add(shared_selectors(inventory))
+
+
+@check(
     "AVL-WRK-007",
     "No rollout is paused between two versions",
     severity="medium",
@@ -136,6 +139,9 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     why="Users reach either of two versions at random, and later changes to the Deployment are not rolled out.",
     remedy="Resume the rollout, or undo it.",
     controls=REDUNDANCY,
+    causes=[Cause("rollout-paused", "maintenance", "{object} {is|are} paused between two versions")],
+    on_copy="configuration",
+    needs_cluster="the state of rollouts",
 )
 def check_paused_rollouts(inventory: Inventory, judge: Judge) -> None:
     judge.add(paused_rollouts(inventory))

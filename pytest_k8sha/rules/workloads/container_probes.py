@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.container_fields import (
     describe_handler,
@@ -58,25 +58,6 @@ def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder:
     )
 
 
-@check(
-    "AVL-PRB-001",
-    "The container that serves requests has a readiness and a liveness probe, and time to start",
-    severity="medium",
-    impact="observe",
-    why=(
-        "Without a readiness probe a broken pod gets requests and a rollout continues; without a liveness probe a "
-        "stuck process is never restarted."
-    ),
-    remedy=(
-        "Add the probes to the container that serves requests, not to its sidecar. A container that starts slowly "
-        "needs a startupProbe first, or the liveness probe restarts it in a loop."
-    ),
-    controls=REDUNDANCY,
-)
-def check_probes(inventory: Inventory, judge: Judge) -> None:
-    judge.add(with_fixes(inventory, probes(inventory), _fix))
-
-
 @remedies.for_any_kind
 def probes(inventory: Inventory) -> Iterator[Finding]:
     """The container that serves requests has a readiness and a liveness probe of its own, and a startup probe where the
@@ -117,16 +98,25 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
 
 
 @check(
-    "AVL-PRB-002",
-    "The liveness probe does not restart a container that the readiness probe would only take out of service",
-    severity="high",
+    "AVL-PRB-001",
+    "The container that serves requests has a readiness and a liveness probe, and time to start",
+    severity="medium",
     impact="observe",
-    why="When both probes check the same thing, one slow dependency restarts all replicas at once.",
-    remedy="Let the liveness probe check the process alone, or let it fail later than the readiness probe.",
+    why=(
+        "Without a readiness probe a broken pod gets requests and a rollout continues; without a liveness probe a "
+        "stuck process is never restarted."
+    ),
+    remedy=(
+        "Add the probes to the container that serves requests, not to its sidecar. A container that starts slowly "
+        "needs a startupProbe first, or the liveness probe restarts it in a loop."
+    ),
     controls=REDUNDANCY,
+    on_manifests=lambda manifests: probes(manifests.inventory),
+    causes=[Cause("missing-probes", "maintenance", "{object} {lacks|lack} a readiness, liveness or startup probe")],
+    on_copy="configuration",
 )
-def check_distinct_probes(inventory: Inventory, judge: Judge) -> None:
-    judge.add(with_fixes(inventory, distinct_probes(inventory), _fix))
+def check_probes(inventory: Inventory, judge: Judge) -> None:
+    judge.add(with_fixes(inventory, probes(inventory), _fix))
 
 
 @remedies.for_any_kind
@@ -171,6 +161,22 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
                 code=_IDENTICAL,
             )
     yield from unmanaged_pods.unjudged(inventory)
+
+
+@check(
+    "AVL-PRB-002",
+    "The liveness probe does not restart a container that the readiness probe would only take out of service",
+    severity="high",
+    impact="observe",
+    why="When both probes check the same thing, one slow dependency restarts all replicas at once.",
+    remedy="Let the liveness probe check the process alone, or let it fail later than the readiness probe.",
+    controls=REDUNDANCY,
+    on_manifests=lambda manifests: distinct_probes(manifests.inventory),
+    causes=[Cause("liveness-restarts-busy-pods")],
+    on_copy="configuration",
+)
+def check_distinct_probes(inventory: Inventory, judge: Judge) -> None:
+    judge.add(with_fixes(inventory, distinct_probes(inventory), _fix))
 
 
 def _failure_seconds(probe: Mapping[str, Any]) -> int:

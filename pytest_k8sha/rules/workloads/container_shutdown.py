@@ -12,7 +12,7 @@ from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.container_fields import (
     describe_handler,
@@ -64,19 +64,6 @@ def _delay_pattern() -> re.Pattern[str]:
     return re.compile(rf"--(?:{flags})[= ](\d+)(s|m)?(?!\S)", re.IGNORECASE)
 
 
-@check(
-    "AVL-WRK-003",
-    "A pod that serves requests waits before it stops, and then has time to finish them",
-    severity="medium",
-    impact="observe",
-    why="Load balancers remove a terminating pod with a delay, so requests fail during every update and drain.",
-    remedy="Add a preStop sleep of 5 to 15 seconds, and a terminationGracePeriodSeconds well above it.",
-    controls=REDUNDANCY,
-)
-def check_shutdown(inventory: Inventory, judge: Judge) -> None:
-    judge.add(with_fixes(inventory, shutdown(inventory), _fix))
-
-
 @remedies.for_any_kind
 def shutdown(inventory: Inventory) -> Iterator[Finding]:
     """A container that serves requests waits in preStop until load balancers have removed it, and then has time to
@@ -102,6 +89,22 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
                 result = Finding.skipped(result.subject, "its operator decides how the pods shut down", about=workload)
             yield result
     yield from unmanaged_pods.unjudged(inventory)
+
+
+@check(
+    "AVL-WRK-003",
+    "A pod that serves requests waits before it stops, and then has time to finish them",
+    severity="medium",
+    impact="observe",
+    why="Load balancers remove a terminating pod with a delay, so requests fail during every update and drain.",
+    remedy="Add a preStop sleep of 5 to 15 seconds, and a terminationGracePeriodSeconds well above it.",
+    controls=REDUNDANCY,
+    on_manifests=lambda manifests: shutdown(manifests.inventory),
+    causes=[Cause("no-graceful-shutdown", "maintenance", "{object} {drops|drop} requests whenever a pod stops")],
+    on_copy="configuration",
+)
+def check_shutdown(inventory: Inventory, judge: Judge) -> None:
+    judge.add(with_fixes(inventory, shutdown(inventory), _fix))
 
 
 def _check_container(workload: Workload, container: Object, grace: int) -> Finding:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.container_fields import (
     field_path,
@@ -28,25 +28,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
 
 __all__ = ["distinct_probes", "image_tag", "images", "pre_stop_seconds", "probes", "resources", "shutdown"]
-
-
-@check(
-    "AVL-WRK-004",
-    "Every container requests CPU and memory and has a memory limit",
-    severity="medium",
-    impact="observe",
-    why=(
-        "Without requests the scheduler overfills nodes, and the kubelet evicts these pods first when a node runs "
-        "out of memory."
-    ),
-    remedy=(
-        "Set the requests to the measured usage, and a memory limit well above the peak: a container that reaches it "
-        "is OOM-killed."
-    ),
-    controls=CAPACITY,
-)
-def check_resources(inventory: Inventory, judge: Judge) -> None:
-    judge.add(resources(inventory))
 
 
 @remedies.for_any_kind
@@ -94,31 +75,38 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
     yield from unmanaged_pods.unjudged(inventory)
 
 
+@check(
+    "AVL-WRK-004",
+    "Every container requests CPU and memory and has a memory limit",
+    severity="medium",
+    impact="observe",
+    why=(
+        "Without requests the scheduler overfills nodes, and the kubelet evicts these pods first when a node runs "
+        "out of memory."
+    ),
+    remedy=(
+        "Set the requests to the measured usage, and a memory limit well above the peak: a container that reaches it "
+        "is OOM-killed."
+    ),
+    controls=CAPACITY,
+    on_manifests=lambda manifests: resources(manifests.inventory),
+    causes=[Cause("missing-resources", "hygiene", "{object} {lacks|lack} resource requests or a memory limit")],
+    on_copy="configuration",
+)
+def check_resources(inventory: Inventory, judge: Judge) -> None:
+    judge.add(resources(inventory))
+
+
 def _amount(resources: Mapping[str, Any], part: str, name: str) -> Any:
     # The API server defaults a missing request to the limit.
     amount = (resources.get(part) or {}).get(name)
     return amount or ((resources.get("limits") or {}).get(name) if part == "requests" else None)
 
 
-@check(
-    "AVL-WRK-005",
-    "Every image is pinned by a tag other than latest, or by a digest",
-    severity="medium",
-    impact="observe",
-    why=(
-        "With the tag latest, a replaced pod may run a different version from the others, and a rollback "
-        "changes nothing."
-    ),
-    remedy="Pin the image to a version tag or, preferably, a digest.",
-    controls=REDUNDANCY,
-)
-def check_image_tags(inventory: Inventory, judge: Judge) -> None:
-    judge.add(images(inventory))
-
-
 @remedies.for_any_kind
-def images(inventory: Inventory) -> Iterator[Finding]:
-    """Each image is pinned by a tag other than ``latest``, or by a digest."""
+def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterator[Finding]:
+    """Each image is pinned by a tag other than ``latest``, or by a digest. In manifests, an image with a variable
+    that a later step fills in, such as ``${IMAGE}``, is inconclusive."""
     for workload in inventory.workloads:
         injected = injected_containers(inventory, workload)
         declared = [*workload.containers, *(workload.pod.get("initContainers") or [])]
@@ -129,7 +117,7 @@ def images(inventory: Inventory) -> Iterator[Finding]:
             image = str(container.get("image") or "")
             tag = image_tag(image)
             is_pinned = tag not in {"", "latest"}
-            yield Finding.that(
+            finding = Finding.that(
                 is_pinned,
                 f"{workload} container {container.get('name')}",
                 image if is_pinned else f"{image} ({tag or 'no tag means latest'})",
@@ -143,7 +131,28 @@ def images(inventory: Inventory) -> Iterator[Finding]:
                 field=field_path(workload, container, "image"),
                 code="unpinned-image",
             )
+            is_unknown = may_have_variables and "$" in image
+            yield finding.as_inconclusive("the image has a variable") if is_unknown else finding
     yield from unmanaged_pods.unjudged(inventory)
+
+
+@check(
+    "AVL-WRK-005",
+    "Every image is pinned by a tag other than latest, or by a digest",
+    severity="medium",
+    impact="observe",
+    why=(
+        "With the tag latest, a replaced pod may run a different version from the others, and a rollback "
+        "changes nothing."
+    ),
+    remedy="Pin the image to a version tag or, preferably, a digest.",
+    controls=REDUNDANCY,
+    on_manifests=lambda manifests: images(manifests.inventory, may_have_variables=True),
+    causes=[Cause("unpinned-image", "maintenance", "{object} can get a different image at each restart")],
+    on_copy="configuration",
+)
+def check_image_tags(inventory: Inventory, judge: Judge) -> None:
+    judge.add(images(inventory))
 
 
 def image_tag(image: str) -> str:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
@@ -32,6 +32,9 @@ REASONS = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "Er
     ),
     remedy="Correct the name of the image, the imagePullSecrets or the connection to the registry.",
     controls=REDUNDANCY,
+    causes=[Cause("image-pull-fails")],
+    on_copy="configuration",
+    needs_cluster="pods",
 )
 def check_image_pulls(inventory: Inventory, judge: Judge) -> None:
     judge.add(waiting(inventory))

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory, route_apis
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.objects import annotations_of
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Object
 
 CLASS = "kubernetes.io/ingress.class"
@@ -114,6 +116,12 @@ def _controller(kind: Object) -> str:
     return str((kind.get("spec") or {}).get("controller") or "")
 
 
+def _retries_in(manifests: Manifests) -> Iterator[Finding]:
+    """The manifests rarely include the controller, so its settings are inferred from the Ingresses."""
+    ingresses, classes = manifests.inventory.ingresses, manifests.inventory.objects("networking.k8s.io", "IngressClass")
+    return retries(ingresses, infer(ingresses, {obj["metadata"]["name"]: obj for obj in classes}))
+
+
 @check(
     "AVL-ING-002",
     "The ingress controller retries on another pod when a pod is unreachable, and never sends a write twice",
@@ -125,6 +133,9 @@ def _controller(kind: Object) -> str:
     ),
     remedy="Keep the retries of the controller after errors and time-outs, for idempotent requests only.",
     controls=REDUNDANCY,
+    on_manifests=_retries_in,
+    causes=[Cause("unsafe-ingress-retries", "maintenance", "{object} {does|do} not retry requests safely")],
+    reads=[*permissions.WORKLOADS, *permissions.ROUTES],
 )
 def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge.add(route_apis.skipped(cluster, namespaces, "retries are checked for Ingresses only, not for routes"))

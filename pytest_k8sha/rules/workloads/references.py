@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, scale_to_zero, shared_claims, unmanaged_pods
 from pytest_k8sha.rules.workloads.autoscalers import WARM_UP, autoscalers
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.manifests import unknown_services
 from pytest_k8sha.rules.workloads.model import SINGLE_WORKER
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.selector_targets import selectors
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services"]
@@ -34,9 +37,18 @@ __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services
     why="A single replica causes an outage during every node failure, drain and update.",
     remedy="Run two or more replicas; a program that must run alone needs leader election, or a documented exception.",
     controls=REDUNDANCY,
+    on_manifests=lambda manifests: replicas(manifests.inventory, 2),
+    causes=[Cause("single-replica")],
+    on_copy="configuration",
 )
 def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, replicas(inventory, 2), replica_fixes.fix))
+
+
+def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
+    """Skips workloads with one replica, which AVL-WRK-001 reports."""
+    single = {finding.subject for finding in replicas(manifests.inventory, 2) if finding.is_failed}
+    return (finding for finding in replicas(manifests.inventory, 3) if finding.subject not in single)
 
 
 @check(
@@ -47,6 +59,16 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     why="With two replicas, a failure during an update or a drain leaves no replica.",
     remedy="Run three replicas, one in each zone.",
     controls=REDUNDANCY,
+    on_manifests=_three_replicas_in,
+    causes=[
+        Cause(
+            "too-few-replicas",
+            "hygiene",
+            "{object} {has|have} no spare replica during a drain",
+            remedy="Run at least 3 replicas, so that one can fail while another is drained.",
+        )
+    ],
+    on_copy="configuration",
 )
 def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
@@ -96,6 +118,16 @@ def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | No
     return shared_claims.qualified(workload, remedy)
 
 
+def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
+    checkable = []
+    for workload in manifests.inventory.workloads:
+        if not workload.spec.get("serviceName") or manifests.shows_services(workload.namespace):
+            checkable.append(workload)
+        else:
+            yield unknown_services(workload, workload.namespace)
+    yield from stateful_services(replace(manifests.inventory, workloads=checkable))
+
+
 @check(
     "AVL-STS-001",
     "Every StatefulSet names a headless Service that selects its pods",
@@ -107,6 +139,9 @@ def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | No
     ),
     remedy="Create the headless Service that spec.serviceName names.",
     controls=REDUNDANCY,
+    on_manifests=_stateful_services_in,
+    causes=[Cause("no-headless-service", "hygiene", "{object} {has|have} no headless Service for stable pod names")],
+    on_copy="configuration",
 )
 def check_headless_services(inventory: Inventory, judge: Judge) -> None:
     require([workload for workload in inventory.workloads if workload.kind == "StatefulSet"], "StatefulSet")

@@ -10,7 +10,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -43,22 +43,6 @@ LISTED = 5
 """The number of volumes that a result names."""
 
 
-@check(
-    "AVL-SPR-002",
-    "A required spread constraint leaves room for the replacement of a lost replica",
-    severity="medium",
-    impact="observe",
-    why=(
-        "The scheduler counts a lost zone as an empty one by default, and keeps every replacement Pending until "
-        "that zone is back. A zonal or local volume keeps its pod from moving at all."
-    ),
-    remedy="Set nodeTaintsPolicy: Honor in topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule.",
-    controls=REDUNDANCY,
-)
-def check_replaceable(inventory: Inventory, judge: Judge) -> None:
-    judge.add(with_fixes(inventory, replaceable(inventory), spreading.fix))
-
-
 @for_any_kind
 def replaceable(inventory: Inventory) -> Iterator[Finding]:
     """A required spread leaves room for the replacement of a lost replica, on existing nodes or on nodes that an
@@ -76,6 +60,31 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
         else:
             yield from _Replacement(topology, workload).results()
     yield from left_out(inventory)
+
+
+@check(
+    "AVL-SPR-002",
+    "A required spread constraint leaves room for the replacement of a lost replica",
+    severity="medium",
+    impact="observe",
+    why=(
+        "The scheduler counts a lost zone as an empty one by default, and keeps every replacement Pending until "
+        "that zone is back. A zonal or local volume keeps its pod from moving at all."
+    ),
+    remedy="Set nodeTaintsPolicy: Honor in topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule.",
+    controls=REDUNDANCY,
+    on_manifests=lambda manifests: replaceable(manifests.inventory),
+    causes=[
+        Cause(
+            "no-room-for-replacement",
+            "loss",
+            "{object} {has|have} a spread constraint that leaves no room to replace a lost replica",
+        )
+    ],
+    on_copy="configuration",
+)
+def check_replaceable(inventory: Inventory, judge: Judge) -> None:
+    judge.add(with_fixes(inventory, replaceable(inventory), spreading.fix))
 
 
 class _Replacement:

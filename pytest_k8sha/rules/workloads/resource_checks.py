@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.catalogue import Cause
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -178,6 +179,8 @@ def resource_check(
     all_namespaces: bool = False,
     needs_status: bool = False,
     fix: FixBuilder | None = None,
+    causes: Sequence[Cause] = (),
+    reads: Sequence[str] = (),
 ) -> Callable[[Callable[[Object], Iterable[str] | None]], Callable[[Cluster, Judge], None]]:
     """Turns a function that yields each `Problem` of a custom resource into a read-only check.
 
@@ -203,6 +206,8 @@ def resource_check(
         why=why,
         remedy=remedy,
         controls=controls,
+        causes=causes,
+        reads=reads,
         requires=[f"kind:{plural or _plural(kind)}.{group}"],
     )
 

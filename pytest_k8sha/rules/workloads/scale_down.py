@@ -7,12 +7,13 @@ https://kubernetes.io/docs/tasks/run-application/horizontal-pod-autoscale/#confi
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, scale_to_zero
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 WINDOW = 300
@@ -46,6 +48,11 @@ def window(scaler: Object) -> int:
     return WINDOW if seconds is None else int(seconds)
 
 
+def _dips_in(manifests: Manifests) -> Iterator[Finding]:
+    scalers = [scaler for scaler in manifests.inventory.autoscalers if scaler["kind"] == "HorizontalPodAutoscaler"]
+    return dips(replace(manifests.inventory, autoscalers=scalers))
+
+
 @check(
     "AVL-HPA-003",
     "An autoscaler removes at most half of the replicas during a short dip in the load",
@@ -59,6 +66,13 @@ def window(scaler: Object) -> int:
         "Keep the default stabilization window of 300 s, or let the autoscaler remove only a few replicas at a time."
     ),
     controls=CAPACITY,
+    on_manifests=_dips_in,
+    causes=[
+        Cause(
+            "scales-down-too-fast", "hygiene", "{object} {removes|remove} most replicas during a short dip in the load"
+        )
+    ],
+    on_copy="configuration",
 )
 def check_scale_down(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, dips(inventory), _fix))

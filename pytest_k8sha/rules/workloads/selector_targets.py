@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex
 from pytest_k8sha.clusters.kube.selectors import text
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.core.finding import Finding, ref_of
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, operators, remedies
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import services
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _STANDBY = frozenset({"replica", "secondary", "slave", "standby", "follower"})
@@ -93,6 +94,20 @@ class _Targets:
         return ""
 
 
+def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
+    """A selector may match pods that are in no manifest, or labels that the pods get at run time."""
+    inventory = manifests.inventory
+    selecting = {ref_of(obj): obj["spec"].get("selector") for obj in (*inventory.services, *inventory.budgets)}
+    for finding in selectors(inventory):
+        if finding.object and finding.location.field.startswith("spec.selector"):
+            namespace = finding.object.namespace
+            if not manifests.shows_pods(namespace):
+                finding = finding.as_inconclusive(f"the manifests do not show all pods of {namespace}")
+            elif later := manifests.later_labels(namespace, selecting[finding.object] or {}):
+                finding = finding.as_inconclusive(f"pods may get the label {', '.join(later)} while they run")
+        yield finding
+
+
 @check(
     "AVL-SEL-001",
     "Every Service and every PodDisruptionBudget selects pods",
@@ -101,6 +116,18 @@ class _Targets:
     why="A misspelt selector is valid YAML: the Service gets no endpoints, and the budget protects no pod.",
     remedy="Make the selector equal to the labels of the pods.",
     controls=REDUNDANCY,
+    on_manifests=_selectors_in,
+    causes=[
+        Cause("selects-nothing", "broken", "{object} {selects|select} no pods"),
+        Cause(
+            "unknown-target-port",
+            "broken",
+            "{object} {targets|target} a port that the pods do not have",
+            code="unknown-target-port",
+            remedy="Set targetPort to a port that the containers declare.",
+        ),
+    ],
+    on_copy="configuration",
 )
 def check_selectors(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, selectors(inventory), services.fix_selector))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import shared_claims
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy, selected_replicas
 from pytest_k8sha.rules.workloads.confinement import confinement
@@ -45,6 +45,13 @@ COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""
 
 
+@for_any_kind
+def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
+    """Each workload of two or more replicas has a required constraint to spread over nodes and over zones, with a
+    selector that matches its own pods, and nothing else confines it to one node or zone."""
+    return _over_places(Topology(inventory), _constrained)
+
+
 @check(
     "AVL-SPR-001",
     "A required scheduling constraint spreads replicas over nodes and zones",
@@ -57,16 +64,12 @@ COMPARED = 10
     remedy="Use topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule and nodeTaintsPolicy: Honor on "
     "hostname and zone. First check that node selectors and existing volumes allow more than one node and zone.",
     controls=REDUNDANCY,
+    on_manifests=lambda manifests: spread_constraints(manifests.inventory),
+    causes=[Cause("not-spread")],
+    on_copy="configuration",
 )
 def check_constraints(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, spread_constraints(inventory), spreading.fix))
-
-
-@for_any_kind
-def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
-    """Each workload of two or more replicas has a required constraint to spread over nodes and over zones, with a
-    selector that matches its own pods, and nothing else confines it to one node or zone."""
-    return _over_places(Topology(inventory), _constrained)
 
 
 def _over_places(topology: Topology, judge: Callable[[Topology, Workload, str], Finding]) -> Iterator[Finding]:
@@ -252,6 +255,9 @@ def placed(inventory: Inventory, workload: Workload, key: str) -> Counter[str]:
     remedy="Remove the node selector or volume that confines the pods. Then add a topologySpreadConstraint, and "
     "restart the pods one at a time so that the scheduler places them again.",
     controls=REDUNDANCY,
+    causes=[Cause("replicas-colocated"), Cause("no-ready-replica", code="no-ready-replica")],
+    on_copy="configuration",
+    needs_cluster="pods and nodes",
 )
 def check_placement(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, placement(inventory), spreading.fix))
@@ -293,6 +299,13 @@ def _check_placement(topology: Topology, workload: Workload, key: str) -> Findin
     why="Nodes and zones fail, and the remaining replicas must carry the load until replacements are ready.",
     remedy="Run more replicas, and spread them over nodes and zones.",
     controls=REDUNDANCY,
+    causes=[
+        Cause("below-min-available", "loss", "{object} {keeps|keep} too few replicas when a node or zone is lost"),
+        Cause("no-ready-replica", code="no-ready-replica"),
+        Cause("replicas-colocated", code="no-replica-remains"),
+    ],
+    on_copy="configuration",
+    needs_cluster="pods and nodes",
 )
 def check_domain_loss(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, losses(inventory), fix_domain_loss))

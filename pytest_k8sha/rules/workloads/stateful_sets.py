@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import is_ready, require
 from pytest_k8sha.rules.workloads.results import code_of
 
@@ -28,6 +28,9 @@ RESTARTS = 5
     why="If a member is already missing, the next failure may cause a loss of quorum or an outage.",
     remedy="Read the events of the pod or claim that the finding names.",
     controls=["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:SI-13", "DORA:7"],
+    causes=[Cause("unhealthy-statefulset")],
+    on_copy="configuration",
+    needs_cluster="pods and claims",
 )
 def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
     require([workload for workload in inventory.scalable if workload.kind == "StatefulSet"], "running StatefulSet")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.finding import Finding, Location
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, remedies, shared_claims, surge, unmanaged_pods
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts, selected_replicas
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -22,10 +22,18 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _RULE = "during a rollout, as many replicas stay available as the budget requires, and at least one"
 _NO_SURGE = "surge-pod-blocked"
+
+
+def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
+    """Skips StatefulSets with one replica, which AVL-WRK-001 reports."""
+    for finding in rollout(manifests.inventory):
+        if finding.is_passed or finding.location.field != "spec.replicas":
+            yield finding
 
 
 @check(
@@ -42,6 +50,23 @@ _NO_SURGE = "surge-pod-blocked"
         "anti-affinity, host ports, ReadWriteOnce volumes and quotas first."
     ),
     controls=REDUNDANCY,
+    on_manifests=_rollout_in,
+    causes=[
+        Cause("update-removes-too-many", "maintenance", "{object} {loses|lose} too many replicas during an update"),
+        Cause(
+            "recreate-strategy",
+            "maintenance",
+            "{object} {stops|stop} all replicas for each update",
+            code="recreate-strategy",
+        ),
+        Cause(
+            "update-cannot-start",
+            "maintenance",
+            "{object} cannot start the extra pod that an update needs",
+            code="surge-pod-blocked",
+        ),
+    ],
+    on_copy="configuration",
 )
 def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, rollout(inventory), rollouts.fix))

@@ -15,7 +15,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.api import apirehearse
 from pytest_k8sha.faults.probes.apicalls import filled
 from pytest_k8sha.faults.probes.target import NONCE
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import webhooks
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
@@ -113,6 +113,7 @@ def _copy(kind: Kind, obj: Object) -> Object:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("webhook-blocks-writes")],
 )
 def check_replica_loss(
     cluster: Cluster, namespaces: list[str], demands: Mapping[str, TrialThreshold], judge: Judge

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.faults.probes.api import apiread, apiwrite
 from pytest_k8sha.faults.probes.outage import MISSED_ALLOWED
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -45,6 +45,14 @@ def _has_enough_samples(probe: Probe) -> bool:
         "balancer that sends requests to a member that is not ready."
     ),
     controls=control_sets.STEADY_STATE,
+    causes=[
+        Cause(
+            "api-fails-under-load",
+            "broken",
+            "The API of {object} misses its objectives under steady load",
+            object="cluster",
+        )
+    ],
 )
 def check_reads_and_writes(
     cluster: Cluster, availability: Callable[..., Probe], eventually: Callable[..., object], judge: Judge

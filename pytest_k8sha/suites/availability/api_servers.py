@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.probes import control_plane, managed_control_plane
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
         "default/kubernetes until it is ready."
     ),
     controls=control_sets.REDUNDANCY,
+    causes=[Cause("api-server-unhealthy")],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_health(cluster: Cluster, judge: Judge) -> None:
     servers = control_plane.known(cluster)
@@ -46,6 +48,8 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
     ),
     remedy="Check the API server that holds the Lease; delete the Lease of an API server that was retired.",
     controls=control_sets.REDUNDANCY,
+    causes=[Cause("api-server-unhealthy")],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_leases(cluster: Cluster, judge: Judge) -> None:
     now, leases = control_plane.server_time(cluster), control_plane.identity_leases(cluster)
@@ -63,6 +67,8 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
     why="With one or two members, losing or upgrading one breaks the etcd quorum or makes the API unavailable.",
     remedy="Run three control-plane members, in three zones, behind one load balancer.",
     controls=control_sets.REDUNDANCY,
+    causes=[Cause("too-few-api-servers")],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_count(cluster: Cluster, judge: Judge) -> None:
     servers, service = control_plane.endpoints(cluster), managed_control_plane.find(cluster)

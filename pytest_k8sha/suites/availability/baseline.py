@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.suites.availability import control_sets
@@ -54,6 +54,7 @@ NOT_PROBED = (
     remedy="Point the readinessProbe at a path that users request, and check which pods return errors.",
     controls=control_sets.STEADY_STATE,
     requires=["nodes:real"],
+    causes=[Cause("service-fails-requests", "broken", "{object} {fails|fail} requests without any fault")],
 )
 def check_services(cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     probe_services(cluster, judge, present, demands["calm"])

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.clusters.verbs import container_logs, failures
 from pytest_k8sha.clusters.verbs.failures import Failure
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
 from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, require
@@ -39,6 +39,8 @@ _CANNOT_START = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigErr
     why="A broken workload has already lost its redundancy, so the effect of a fault on it cannot be measured.",
     remedy="Correct the cause that the finding quotes from the kubelet or the scheduler.",
     controls=control_sets.STEADY_STATE,
+    causes=[Cause("pods-not-running")],
+    needs_cluster="pods",
 )
 def check_workloads_run(
     cluster: Cluster, inventory: Inventory, broken_workloads: BrokenWorkloads, judge: Judge

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -87,6 +87,16 @@ def validity_code(shown: Certificate, moment: datetime) -> str:
     why="An expired certificate stops the whole control plane at once.",
     remedy="Renew the certificate that the finding names, and send an alert before a certificate expires.",
     controls=["SOC2:A1.2", "ISO-27001:A.8.24", "NIST-800-53r5:SC-12", "PCI-DSS-4:4.2.1", "DORA:9"],
+    causes=[
+        Cause(
+            "control-plane-certificate",
+            "broken",
+            "{object} {has|have} an invalid control plane or kubelet certificate",
+            object="cluster",
+        ),
+        Cause("certificate-expires", code="certificate-expires-soon"),
+    ],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float]) -> None:
     listeners = served(cluster)

@@ -21,7 +21,8 @@ from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.node_ports import node_address, node_port
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.fixes import replicas, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable
@@ -97,6 +98,8 @@ def find(cluster: Cluster) -> NameServer:
     ),
     controls=control_sets.REDUNDANCY,
     requires=["nodes:real", "nodes>=2"],
+    causes=[Cause("dns-not-redundant")],
+    reads=permissions.WORKLOADS,
 )
 def judge_places(cluster: Cluster, judge: Judge) -> None:
     """Checks that the cluster DNS has two ready pods, on two nodes, and in two zones if the cluster has zones."""
@@ -190,6 +193,7 @@ def dns_probe(
     remedy="Run two or more replicas on two nodes; a node-local DNS cache covers the remaining errors.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("dns-not-redundant")],
 )
 def check_pod_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     lose_pod(cluster, judge, demands["names"])
@@ -232,6 +236,7 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
+    causes=[Cause("dns-not-redundant")],
 )
 def check_node_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     lose_node(cluster, judge, demands["names-node"])

@@ -23,7 +23,7 @@ from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.writes import Outcome
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability import etcd as members
@@ -54,6 +54,15 @@ _POLL_INTERVAL = 0.02
     remedy="Configure every API server as a backend of the load balancer, with a health check of /readyz.",
     controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
+    causes=[
+        Cause(
+            "api-failover-fails",
+            "loss",
+            "The API of {object} did not tolerate the loss of an API server",
+            object="cluster",
+        ),
+        Cause("too-few-api-servers", code="too-few-api-servers"),
+    ],
 )
 def api_servers(bench: LossMeasurement) -> None:
     """Fails each API server once (killed, frozen or cut off from its etcd, in rotation), then restarts one."""
@@ -87,6 +96,7 @@ def api_servers(bench: LossMeasurement) -> None:
     remedy="Run three or five members with the default etcd timeouts, on disks that honour fsync.",
     controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
+    causes=[Cause("etcd-failover-fails")],
 )
 def store_members(bench: LossMeasurement) -> None:
     """Kills the etcd leader, freezes the next one and restarts a follower. If the quorum tolerates the loss of several
@@ -114,6 +124,7 @@ def store_members(bench: LossMeasurement) -> None:
     remedy="Run three members in three zones, so that every partition leaves a majority on one side.",
     controls=control_sets.RECOVERY,
     requires=["faults:links", "etcd:reachable"],
+    causes=[Cause("etcd-failover-fails")],
 )
 def cut_off(bench: LossMeasurement) -> None:
     """Isolates the etcd leader from its peers. It must accept no write, the others must continue, and it must
@@ -153,6 +164,7 @@ def cut_off(bench: LossMeasurement) -> None:
     remedy="Practise restoring a member, and keep snapshots in case no member can be restored.",
     controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
+    causes=[Cause("etcd-failover-fails")],
 )
 def check_quorum_loss(bench: LossMeasurement) -> None:
     quorum(bench)
@@ -257,6 +269,7 @@ def _judge_no_acknowledgement(
     remedy="Set --heartbeat-interval to about one round trip and --election-timeout to ten.",
     controls=control_sets.RECOVERY,
     requires=["faults:links", "etcd:reachable"],
+    causes=[Cause("etcd-failover-fails")],
 )
 def election(bench: LossMeasurement) -> None:
     """Kills the leader of etcd in a network with a round trip of 100 ms, and measures the time without a leader."""

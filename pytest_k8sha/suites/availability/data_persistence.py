@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.undo_names import MARK
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import (
     PodTarget,
@@ -114,6 +114,7 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("data-lost-with-pod", "maintenance", "{object} did not get the data back after a pod was replaced")],
 )
 def check_data_persistence(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge

@@ -22,7 +22,7 @@ from pytest_k8sha.disaster_recovery.databases.failover_verdict import judge_case
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.faults.chaos.engines.partition import partitioner_of
 from pytest_k8sha.faults.chaos.engines.pods import container_killer_of
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 
 if TYPE_CHECKING:
@@ -48,6 +48,7 @@ _FENCING = "Replicate synchronously, or make a primary stop accepting writes bef
     remedy="Keep data on claims, run a replica, and let a monitored operator promote it.",
     controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_killed_leader(
     cluster: Cluster,
@@ -75,6 +76,7 @@ def check_killed_leader(
     ),
     controls=RECOVERY,
     requires=["nodes:real", "faults:containers"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_frozen_leader(
     cluster: Cluster,
@@ -95,6 +97,7 @@ def check_frozen_leader(
     remedy="Spread the members over nodes, allow one eviction at a time, and switch over before the primary stops.",
     controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_drained_primary(
     cluster: Cluster,
@@ -116,6 +119,7 @@ def check_drained_primary(
     remedy=_FENCING,
     controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_partition_from_replicas(
     cluster: Cluster,
@@ -137,6 +141,7 @@ def check_partition_from_replicas(
     remedy=_FENCING,
     controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_partition_from_api(
     cluster: Cluster,
@@ -158,6 +163,7 @@ def check_partition_from_api(
     remedy=_FENCING,
     controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("database-failover-fails")],
 )
 def check_isolated_primary(
     cluster: Cluster,

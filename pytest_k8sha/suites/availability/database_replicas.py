@@ -19,7 +19,7 @@ from pytest_k8sha.faults.chaos.experiment import Experiment, NotRecovered
 from pytest_k8sha.faults.chaos.faults import pod_fault_spec
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
 
@@ -43,6 +43,11 @@ CATCH_UP_TIMEOUT = 45.0
     remedy="Configure replication so that it starts with the server, and keep enough log for a replica to catch up.",
     controls=CONTROLS,
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "database-replica-not-restarted", "maintenance", "{object} {stops|stop} replicating when a replica restarts"
+        )
+    ],
 )
 def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: Judge) -> None:
     with ClusterLock(cluster, "replicas", LOCK_MARGIN) as lock, ThreadPoolExecutor(len(databases) or 1) as pool:
@@ -94,6 +99,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
     remedy="Make every replica read-only, also for administrators.",
     controls=CONTROLS,
     requires=["nodes:real"],
+    causes=[Cause("database-replica-writable", "loss", "{object} {has|have} a replica that accepts writes")],
 )
 def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
     _each(judge, databases, _judge_read_only)
@@ -146,6 +152,13 @@ def _refuses(database: PodDatabase, member: str, table: str) -> bool:
     remedy="Let the failover mechanism label each pod with its role, and select that label.",
     controls=CONTROLS,
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "database-service-wrong-member",
+            "broken",
+            "{object} {has|have} a Service that does not lead to the right members",
+        )
+    ],
 )
 def check_services(databases: list[Database], judge: Judge) -> None:
     _each(judge, databases, _judge_services)

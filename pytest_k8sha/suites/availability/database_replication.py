@@ -9,7 +9,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.databases import discovery, operators
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -54,6 +54,7 @@ def found(
     remedy="Run two or more members, and monitor replication by the data that arrives, not by the configuration.",
     controls=CONTROLS,
     requires=["nodes:real"],
+    causes=[Cause("database-not-replicated")],
 )
 def check_replication(databases: list[Database], judge: Judge) -> None:
     follow(judge, databases)

@@ -14,7 +14,7 @@ from pytest_k8sha.faults.probes import canary, failure_domains
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 
@@ -79,6 +79,7 @@ class DrainResult:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes>=2"],
+    causes=[Cause("cordon-ignored", "maintenance", "{object} got a new pod while cordoned")],
 )
 def check_cordon(cluster: Cluster, namespace: str, present: Inventory, judge: Judge) -> None:
     cordon(cluster, judge, namespace, present)
@@ -119,6 +120,9 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     remedy="Run two or more replicas, with a preStop sleep and a termination grace period for in-flight requests.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
+    causes=[
+        Cause("requests-lost-in-eviction", "maintenance", "{object} did not get through an eviction without errors")
+    ],
 )
 def check_evictions(drained: DrainResult, judge: Judge) -> None:
     drained.traffic.judge(judge)
@@ -199,6 +203,10 @@ def _elsewhere(pods: list[PodState], node: str) -> list[PodState]:
     remedy=("Correct the budget that blocks evictions, or the reason why replacements do not start."),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
+    causes=[
+        Cause("drain-fails", "maintenance", "{object} did not get through a node drain as required"),
+        Cause("blocks-drain", code="eviction-blocked"),
+    ],
 )
 def check_drain(drained: DrainResult, judge: Judge) -> None:
     judge_drain(judge, drained)

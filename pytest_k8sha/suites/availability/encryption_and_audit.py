@@ -8,7 +8,7 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, WaitT
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import control_plane
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
@@ -42,6 +42,11 @@ AUDIT_TIMEOUT = 15.0
     ),
     controls=["SOC2:CC6.1", "ISO-27001:A.8.24", "NIST-800-53r5:SC-28", "PCI-DSS-4:3.5", "DORA:9", "CIS-K8s:1.2"],
     requires=["etcd:reachable"],
+    causes=[
+        Cause(
+            "secrets-not-encrypted", "hygiene", "{object} {stores|store} Secrets unencrypted in etcd", object="cluster"
+        )
+    ],
 )
 def check_encryption(cluster: Cluster, namespace: str, judge: Judge) -> None:
     encryption(cluster, judge, namespace)
@@ -109,6 +114,11 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
     remedy="Give every API server an audit policy and a backend, and send an alert when no events arrive.",
     controls=["SOC2:CC7.2", "ISO-27001:A.8.15", "NIST-800-53r5:AU-2", "PCI-DSS-4:10.2", "DORA:10", "CIS-K8s:1.2"],
     requires=["audit:log"],
+    causes=[
+        Cause(
+            "no-audit-log", "hygiene", "{object} {does|do} not record every request in an audit log", object="cluster"
+        )
+    ],
 )
 def check_audit_log(cluster: Cluster, namespace: str, judge: Judge) -> None:
     audit(cluster, judge, namespace)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import budgets, node_autoscalers, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.model import is_ready
@@ -62,6 +62,9 @@ def evict(cluster: Cluster, pod: Object, deadline: clock.Deadline) -> None:
     why="A correct budget is not enough: unready pods and overlapping budgets block evictions as well.",
     remedy="Correct the cause that the API server gives in its answer.",
     controls=REDUNDANCY,
+    causes=[Cause("blocks-drain"), Cause("overlapping-budgets", code="overlapping-budgets")],
+    on_copy="acceptance",
+    needs_cluster="the API server's answer",
 )
 def check_evictions(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
     rehearse(cluster, judge, inventory)

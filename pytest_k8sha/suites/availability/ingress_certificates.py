@@ -22,7 +22,8 @@ from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
 from pytest_k8sha.rules.workloads.model import subject
@@ -177,6 +178,12 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     why="Browsers refuse to open a site whose certificate has expired or belongs to another host.",
     remedy="Renew the certificate automatically, for example with cert-manager, and alert when a renewal fails.",
     controls=["SOC2:A1.2", "ISO-27001:A.8.24", "NIST-800-53r5:SC-12", "PCI-DSS-4:4.2.1", "DORA:9"],
+    causes=[
+        Cause("ingress-certificate", "broken", "{object} {has|have} no valid certificate for a host"),
+        Cause("certificate-expires", code="certificate-expires-soon"),
+    ],
+    reads=[*permissions.WORKLOADS, *permissions.ROUTES, "secrets"],
+    needs_cluster="certificates",
 )
 def check_hosts(cluster: Cluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]) -> None:
     selected = inventory.read(cluster, namespaces).ingresses

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.lint import route_rules
 from pytest_k8sha.rules.workloads import conflicts, inventory, route_apis
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 
@@ -28,6 +30,10 @@ if TYPE_CHECKING:
     ),
     remedy="Correct the name or the port of the backend, or create the Service.",
     controls=REDUNDANCY,
+    on_manifests=route_rules.backends,
+    causes=[Cause("missing-backend", "broken", "{object} {routes|route} to a backend that cannot be used")],
+    reads=[*permissions.WORKLOADS, *permissions.ROUTES],
+    on_copy="configuration",
 )
 def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge.add(results(cluster, namespaces))

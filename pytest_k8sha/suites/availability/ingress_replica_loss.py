@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets, ingress_controllers
 
 if TYPE_CHECKING:
@@ -29,6 +29,14 @@ if TYPE_CHECKING:
     remedy="Run two or more replicas of the controller, on two nodes.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "ingress-not-redundant",
+            "maintenance",
+            "The ingress controller of {object} did not tolerate the loss of a replica",
+            object="cluster",
+        )
+    ],
 )
 def check_replica_loss(
     cluster: Cluster,

@@ -19,7 +19,7 @@ from pytest_k8sha.faults.probes import canary, control_plane, managed_control_pl
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.leader_leases import judge_leaders
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
@@ -124,6 +124,16 @@ def candidates(
     ),
     remedy="Start both with --leader-elect=true and the default durations of 15 s, 10 s and 2 s.",
     controls=control_sets.REDUNDANCY,
+    causes=[
+        Cause(
+            "no-controller-leader",
+            "broken",
+            "Leader election does not work for the scheduler or controller manager of {object}",
+            object="cluster",
+        ),
+        Cause("controller-failover-fails", code="lease-duration-too-long"),
+    ],
+    reads=["leases.coordination.k8s.io"],
 )
 def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
     service = managed_control_plane.find(cluster)
@@ -204,6 +214,7 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
     remedy="Run the scheduler and the controller manager on three members, with leader election.",
     controls=control_sets.RECOVERY,
     requires=["faults:members"],
+    causes=[Cause("controller-failover-fails")],
 )
 def check_leader_crash(cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]) -> None:
     leaders = candidates(cluster, judge, goals["takeover"])
@@ -236,6 +247,7 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
     remedy="Run the scheduler and the controller manager on three members, with the default leader election.",
     controls=control_sets.RECOVERY,
     requires=["faults:members"],
+    causes=[Cause("controller-failover-fails")],
 )
 def check_leader_hang(cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]) -> None:
     leaders = candidates(cluster, judge, goals["takeover"])

@@ -17,7 +17,7 @@ from pytest_k8sha.faults.meshes.callers import summary
 from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
 
@@ -52,6 +52,9 @@ def share_interval(count: int, total: int) -> Interval:
     remedy="Check that the settings of the mesh let the callers' proxies see the routes of their own namespace.",
     controls=REDUNDANCY,
     requires=REQUIRES,
+    causes=[
+        Cause("mesh-ignores-weights", "maintenance", "{object} {does|do} not split traffic by the configured weights")
+    ],
 )
 def check_weights(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), weights_trial)
@@ -107,6 +110,14 @@ def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
     "of the proxies' probes and of the path of requests.",
     controls=RECOVERY,
     requires=REQUIRES,
+    causes=[
+        Cause(
+            "mesh-needs-control-plane",
+            "loss",
+            "Requests in {object} fail without the control plane of the service mesh",
+            object="cluster",
+        )
+    ],
 )
 def check_control_plane_loss(cluster: Cluster, judge: Judge, request: Any) -> None:
     config = request.config

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, Wai
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network import changes, probe_pods
 from pytest_k8sha.rules.workloads.network_components import (
@@ -55,6 +55,7 @@ CODES = {
     remedy="Run at least two replicas on separate nodes, and check that the others take over.",
     controls=[*RECOVERY, "NIST-800-53r5:SC-7"],
     requires=["any:network_components", "nodes:real"],
+    causes=[Cause("network-replica-loss")],
 )
 def check_replica_loss(cluster: Cluster, namespace: str, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     lose_replicas(cluster, judge, namespace, demands["network"].within)
@@ -196,6 +197,14 @@ def _has_restarted(cluster: Cluster, judge: Judge, replicas: Replicas, victim: O
     remedy="Check the relay's log, the Service through which it finds the agents, and its certificates.",
     controls=RECOVERY,
     requires=["any:flow_relays", "nodes:real"],
+    causes=[
+        Cause(
+            "flow-relay-without-peers",
+            "maintenance",
+            "The relay of {object} does not collect the network flows of every node",
+            object="cluster",
+        )
+    ],
 )
 def check_relay_loss(cluster: Cluster, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     lose_relays(cluster, judge, demands["network"].within)

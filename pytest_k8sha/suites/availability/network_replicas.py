@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, replicas_of, served
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     remedy="Run at least two replicas, on separate nodes.",
     controls=REDUNDANCY,
     requires=["any:network_components"],
+    causes=[Cause("network-replica-loss")],
+    reads=["deployments.apps"],
 )
 def check_replicas(cluster: Cluster, judge: Judge) -> None:
     components = served(cluster, [*NETWORK_COMPONENTS, *FLOW_RELAYS])

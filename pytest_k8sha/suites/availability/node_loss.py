@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.transition import toleration
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import choose_worker, require_workloads
@@ -126,6 +126,7 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
+    causes=[Cause("requests-lost-with-node")],
 )
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     without_kubelet.traffic.judge(judge)
@@ -252,6 +253,7 @@ class _OutOfServiceTaint:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
+    causes=[Cause("stateful-pod-not-fenced", "loss", "{object} did not safely replace the pod of a lost node")],
 )
 def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
     judge_names(judge, without_kubelet)

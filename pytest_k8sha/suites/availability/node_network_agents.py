@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.pod_target import inside
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import NONCE, Target
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.workloads.model import is_serving
@@ -185,6 +185,14 @@ def _cross_node_probes(
     remedy="Check what the agent removes when it ends, and that the DaemonSet's template matches the running pods.",
     controls=[*control_sets.RECOVERY, "NIST-800-53r5:SC-7"],
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "network-agent-restart",
+            "maintenance",
+            "The network of {object} did not tolerate a restart of its node agents",
+            object="cluster",
+        )
+    ],
 )
 def check_network_agents(cluster: Cluster, namespace: str, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     check_agent_replacement(cluster, judge, namespace, demands["agents"])

@@ -14,7 +14,7 @@ from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.suites.availability import control_sets
@@ -115,6 +115,7 @@ def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iter
     remedy="Run two or more replicas, with a preStop sleep and a termination grace period for in-flight requests.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("requests-lost-with-pod")],
 )
 def check_pod_deletion(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
@@ -134,6 +135,7 @@ def check_pod_deletion(
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
+    causes=[Cause("requests-lost-with-pod")],
 )
 def check_container_kill(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge
@@ -245,6 +247,10 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
+    causes=[
+        Cause("unready-pod-gets-requests", "maintenance", "{object} did not handle a pod that stopped responding"),
+        Cause("liveness-restarts-busy-pods", code="restarted-by-liveness-probe"),
+    ],
 )
 def check_unresponsive_pod(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import failure_domains
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import control_sets, zones
 from pytest_k8sha.suites.availability.draining import require_workloads
@@ -44,6 +44,7 @@ CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domain
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
+    causes=[Cause("requests-lost-with-node")],
 )
 def check_zone_outage(
     cluster: Cluster,
@@ -65,6 +66,7 @@ def check_zone_outage(
     remedy="Give tolerations a key or tolerationSeconds, and keep nodes available for the replacement pods.",
     controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "nodes>=2"],
+    causes=[Cause("pods-not-replaced")],
 )
 def check_node_rescheduling(
     cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
@@ -86,6 +88,11 @@ def check_node_rescheduling(
     ),
     controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "zones>=2"],
+    causes=[
+        Cause("pods-not-replaced"),
+        Cause("replicas-colocated", code="single-zone"),
+        Cause("replicas-colocated", code="single-node"),
+    ],
 )
 def check_zone_rescheduling(
     cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses

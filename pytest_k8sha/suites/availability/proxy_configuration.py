@@ -9,6 +9,7 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.lint import skipped, text_files
+from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
@@ -16,8 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.lint.text_files import TextFormat
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -44,10 +45,10 @@ def judge_files(
             judge.skip(ObjectRef("ConfigMap", name, namespace), "a workload mounts it, but it does not exist")
     for config_maps in by_namespace.values():
         checked, mistakes = text_files.lint_config_maps(config_maps.values(), [text_format])
-        names, by_name = {name_of(obj) for obj in checked}, dict[str, list["Mistake"]]()
+        names, by_name = {name_of(obj) for obj in checked}, dict[str, list["Finding"]]()
         for mistake in mistakes:
-            if mistake.effective_severity == "error" or mistake.code in warnings:
-                by_name.setdefault(name_of(mistake.location.obj), []).append(mistake)
+            if severity_of(mistake) == "error" or mistake.code in warnings:
+                by_name.setdefault(name_of(source_of(mistake).obj), []).append(mistake)
         for name, config_map in config_maps.items():
             errors, unchecked = by_name.get(name, []), text_files.unchecked_in(config_map, [text_format])
             reasons = "; ".join(f"{key}: {reason}" for key, reason in unchecked.items() if reason != skipped.TEMPLATE)
@@ -58,7 +59,7 @@ def judge_files(
             judge.that(
                 not errors,
                 config_map,
-                seen="; ".join(f"{m.location.path[-1]}: {m.message}" for m in errors) or "no rule found an error",
+                seen="; ".join(f"{source_of(m).path[-1]}: {m.seen}" for m in errors) or "no rule found an error",
                 remedy="; ".join(dict.fromkeys(mistake.remedy for mistake in errors)),
                 code=code_of("misconfigured", (mistake.code for mistake in errors)),
             )

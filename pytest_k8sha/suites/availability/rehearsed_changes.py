@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.change.effects import report
 
@@ -42,6 +42,8 @@ def _journal(cluster: Cluster) -> Journal:
     why="A deployment that fails halfway leaves a mix of old and new objects.",
     remedy="Correct the manifest. Keep the value of an immutable field, or give a Job, ConfigMap or Secret a new name. "
     "Do not rename a StatefulSet or claim: it would start with empty volumes.",
+    causes=[Cause("change-rejected", "maintenance", "The API server rejects the change to {object}")],
+    on_copy="rehearsal",
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     """Applies each manifest to a copy. Changes that depend on operators or webhooks are inconclusive."""
@@ -53,6 +55,8 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     "Services keep at least half of their endpoints after the change",
     why="A selector that matches fewer pods sends all traffic to them, although every pod stays healthy.",
     remedy="Make the selector and target ports match the pods. Roll out a new pod label before a Service selects it.",
+    causes=[Cause("change-drops-endpoints", "maintenance", "{object} {loses|lose} most endpoints with the change")],
+    on_copy="rehearsal",
 )
 def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     """Counts the ready pods behind each Service before and after the change."""
@@ -68,6 +72,8 @@ def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     why="Pruning deletes whatever a faulty template no longer renders.",
     remedy="Restore the object or its owner in the manifests. If it is deployed from other manifests, pass --base DIR. "
     "If the deletion is intended, back up its data and record it with `k8sha accept`.",
+    causes=[Cause("change-deletes", "maintenance", "The change deletes {object}")],
+    on_copy="rehearsal",
 )
 def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lists the objects that pruning deletes, with their dependents."""
@@ -82,6 +88,8 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     why="The API server accepts a workload whose pods cannot start, or start only by preempting other pods.",
     remedy="Provide what the finding names before the change. For preempted pods, add nodes first, or give the new "
     "pods no higher priority than the running ones.",
+    causes=[Cause("change-stops-pods", "maintenance", "The change keeps pods of {object} from running")],
+    on_copy="rehearsal",
 )
 def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lets the controllers and the scheduler of a copy roll the change out."""
@@ -96,6 +104,11 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     why="A change to a label or NetworkPolicy also affects workloads that the manifests do not mention.",
     remedy="Restore the NetworkPolicy rule or the labels that it selects, or add a rule for the lost connection. If "
     "the effect is intended, record it with `k8sha accept`.",
+    causes=[
+        Cause("change-closes-network", "maintenance", "The change blocks connections to {object}"),
+        Cause("change-opens-network", "exposed", "The change opens {object} to another team", code="newly-reachable"),
+    ],
+    on_copy="rehearsal",
 )
 def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mapping[str, str]) -> None:
     """Evaluates the network policies between workloads before and after the change. No packets are sent."""
@@ -109,6 +122,16 @@ def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mappi
     "Workloads survive a zone loss and a drain as well as before the change",
     why="Fewer replicas, larger requests or a stricter budget show no symptom until nodes are lost or drained.",
     remedy="Keep replicas and spare capacity in several zones, and more replicas than the budget requires.",
+    causes=[
+        Cause("change-needs-every-zone", "loss", "{object} {does|do} not survive the loss of a zone after the change"),
+        Cause(
+            "change-blocks-drain",
+            "maintenance",
+            "{object} {blocks|block} node drains after the change",
+            code="blocks-drain",
+        ),
+    ],
+    on_copy="rehearsal",
 )
 def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> None:
     """Loses each zone and drains all nodes, on copies from before and after the change."""

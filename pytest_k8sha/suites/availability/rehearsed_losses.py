@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif import findings, scenarios
 
@@ -54,6 +54,13 @@ class Sweeps:
     "AVL-WIF-001",
     "Workloads recover from the loss of any zone",
     why="Volumes, node selectors and the free capacity of the other zones decide whether lost pods come back.",
+    causes=[
+        Cause("lost-with-zone", "loss", "{object} {does|do} not recover from the loss of a zone"),
+        Cause("replicas-colocated", code="replicas-colocated"),
+        Cause("too-few-nodes", code="too-few-nodes"),
+        Cause("control-plane-lost", code="control-plane"),
+    ],
+    on_copy="rehearsal",
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each zone of a copy in turn, and lets the scheduler place the replacements."""
@@ -71,6 +78,13 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     "AVL-WIF-002",
     "Workloads recover from the loss of any node",
     why="A pod that fits on no other node runs without a symptom until its node fails.",
+    causes=[
+        Cause("lost-with-node"),
+        Cause("replicas-colocated", code="replicas-colocated"),
+        Cause("too-few-nodes", code="too-few-nodes"),
+        Cause("control-plane-lost", code="control-plane"),
+    ],
+    on_copy="rehearsal",
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share one trial."""
@@ -82,6 +96,16 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     "All nodes can be drained one after another, as in an upgrade",
     why="An upgrade replaces every pod. It stops at a budget that allows no eviction, and it takes down a workload "
     "whose new pods cannot run.",
+    causes=[
+        Cause("lost-in-upgrade"),
+        Cause("overlapping-budgets", code="overlapping-budgets"),
+        Cause("blocks-drain", code="eviction-blocked"),
+        Cause("drain-stops", code="budget-not-counted"),
+        Cause("drain-stops", code="replacement-not-ready"),
+        Cause("drain-stops", code="unhealthy-pods"),
+        Cause("too-few-nodes", code="too-few-nodes"),
+    ],
+    on_copy="rehearsal",
 )
 def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Cordons, drains and uncordons each node of a copy, without a surge node."""
@@ -92,6 +116,18 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     "AVL-WIF-004",
     "Workloads recover from the loss or drain of the selected nodes",
     why="The remaining nodes must take all pods of a node pool or zone that fails or is retired.",
+    causes=[
+        Cause("lost-with-selected-nodes", "loss", "{object} {does|do} not recover without the selected nodes"),
+        Cause("overlapping-budgets", code="overlapping-budgets"),
+        Cause("blocks-drain", code="eviction-blocked"),
+        Cause("replicas-colocated", code="replicas-colocated"),
+        Cause("drain-stops", code="budget-not-counted"),
+        Cause("drain-stops", code="replacement-not-ready"),
+        Cause("drain-stops", code="unhealthy-pods"),
+        Cause("too-few-nodes", code="too-few-nodes"),
+        Cause("control-plane-lost", code="control-plane"),
+    ],
+    on_copy="rehearsal",
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
     """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned."""

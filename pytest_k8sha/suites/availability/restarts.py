@@ -12,7 +12,8 @@ from pytest_k8sha.clusters.kube.data_keys import list_keys
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods, webhooks
 from pytest_k8sha.rules.workloads.controls import CAPACITY, REDUNDANCY
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -105,6 +106,21 @@ def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
     why="A pod keeps running when an object that it refers to is deleted, but its replacement does not start.",
     remedy="Restore the object or key before a pod restarts.",
     controls=REDUNDANCY,
+    causes=[
+        Cause(
+            "required-object-missing",
+            "maintenance",
+            "{object} would not start again: a required object or key is missing",
+        ),
+        Cause(
+            "claim-unusable",
+            "maintenance",
+            "{object} would not start again: a claim is being deleted or has lost its volume",
+            code="claim-terminating",
+        ),
+        Cause("claim-unusable", code="claim-lost"),
+    ],
+    on_copy="configuration",
 )
 def check_objects(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, partial(required_objects.objects, restarts.lookup))
@@ -118,6 +134,11 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     why="A pod keeps running when its Secret is deleted, but its replacement does not start.",
     remedy="Restore the Secret or key before a pod restarts.",
     controls=REDUNDANCY,
+    causes=[
+        Cause("required-secret-missing", "maintenance", "{object} would not start again: a Secret or key is missing")
+    ],
+    reads=["secrets"],
+    on_copy="configuration",
 )
 def check_secrets(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, partial(required_objects.secrets, restarts.lookup))
@@ -131,6 +152,11 @@ def check_secrets(restarts: Restarts, judge: Judge) -> None:
     why="Without its pull secret, a private image starts only on nodes that have cached it.",
     remedy="Restore the Secret, or remove the reference if no image needs it.",
     controls=REDUNDANCY,
+    causes=[
+        Cause("pull-secret-missing", "maintenance", "{object} {refers|refer} to a pull secret that does not exist")
+    ],
+    reads=["secrets"],
+    on_copy="configuration",
 )
 def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, partial(required_objects.pull_secrets, restarts.admission()))
@@ -144,6 +170,20 @@ def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
     why="Admission applies only to new pods, so a stricter rule causes an outage at the next drain or update.",
     remedy="Make the pod template comply, or relax the rule until it does.",
     controls=REDUNDANCY,
+    causes=[
+        Cause(
+            "rejected-by-resource-policy",
+            "maintenance",
+            "{object} would not start again: a quota or LimitRange rejects new pods",
+        ),
+        Cause(
+            "rejected-by-pod-security",
+            "maintenance",
+            "{object} would not start again: Pod Security rejects new pods",
+            code="pod-security",
+        ),
+    ],
+    on_copy="configuration",
 )
 def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, restarts.admission().built_in)
@@ -157,6 +197,14 @@ def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
     why="A new policy does not affect running pods, but it denies their replacements.",
     remedy="Make the pod template comply, or let the policy only warn until it does.",
     controls=REDUNDANCY,
+    causes=[
+        Cause(
+            "rejected-by-admission-policy",
+            "maintenance",
+            "{object} would not start again: an admission policy denies new pods",
+        )
+    ],
+    on_copy="configuration",
 )
 def check_policies(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, restarts.admission().configured)
@@ -170,6 +218,8 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
     why="A pod keeps running if its node loses a label or gets a NoSchedule taint, but its replacement stays Pending.",
     remedy="Add a matching node, or correct the node selector, affinity or tolerations.",
     controls=REDUNDANCY,
+    causes=[Cause("no-node-for-replacement", "maintenance", "{object} would not start again: no node matches")],
+    on_copy="configuration",
 )
 def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).matching)
@@ -183,6 +233,8 @@ def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:
     why="A replica that fits on no other node stays Pending while its node is drained or down.",
     remedy="Add a node, or lower requests that exceed the real usage.",
     controls=CAPACITY,
+    causes=[Cause("fits-on-no-other-node", "maintenance", "{object} {has|have} a replica that fits on no other node")],
+    on_copy="configuration",
 )
 def check_room(restarts: Restarts, judge: Judge) -> None:
     restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).room)
@@ -196,6 +248,19 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
     why="Components that need each other to start keep running, but do not recover once all their pods are gone.",
     remedy="Exclude DNS and storage pods from webhooks that depend on them.",
     controls=REDUNDANCY,
+    causes=[
+        Cause(
+            "cold-start-cycle",
+            "maintenance",
+            "{object} would not recover from a cold start because of a dependency cycle",
+            cluster_wide=True,
+        )
+    ],
+    reads=[
+        *permissions.WORKLOADS,
+        "mutatingwebhookconfigurations.admissionregistration.k8s.io",
+        "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    ],
 )
 def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     pods, services = cluster.snapshot.list("v1", "Pod"), cluster.snapshot.list("v1", "Service")
@@ -213,6 +278,14 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     why="An image that was deleted from its registry starts only on nodes that have cached it.",
     remedy="Push the image again, and exclude images in use from the registry's retention policy.",
     controls=REDUNDANCY,
+    causes=[
+        Cause(
+            "image-deleted",
+            "maintenance",
+            "{object} would not start on a new node: the registry no longer has an image",
+        )
+    ],
+    reads=["secrets"],
 )
 def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> None:
     judge.add([*registries.results(restarts.pods), *restarts.skipped])

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import NO_FRONT, Traffic
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import require_workloads
@@ -48,6 +48,7 @@ to while traffic is running."""
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("requests-lost-in-update")],
 )
 def check_rollout(cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     update(cluster, judge, present, demands["update"])
@@ -87,6 +88,7 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("requests-lost-in-update")],
 )
 def check_unpullable_image(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge

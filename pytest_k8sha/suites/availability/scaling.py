@@ -15,7 +15,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.transition import ObservedTransition
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import scale_down, service_frontends
 from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.rules.workloads.results import Subject
@@ -115,6 +115,7 @@ def _utilization_ratios(scaler: Object) -> Iterator[float]:
     remedy="Install a metrics server, set requests for every container, and check the condition ScalingActive.",
     controls=control_sets.CAPACITY,
     requires=["nodes:real"],
+    causes=[Cause("autoscaler-cannot-scale")],
 )
 def check_autoscaling(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge

@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, confirmed_targets, experiment
@@ -60,6 +60,7 @@ class ClientSession:
     remedy="Set sessionAffinity: ClientIP and run two replicas, or better, store sessions outside of the pods.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[Cause("sessions-lost", "maintenance", "{object} did not keep clients on their pods")],
 )
 def check_session_affinity(
     cluster: Cluster, present: Inventory, demands: Mapping[str, TrialThreshold], judge: Judge

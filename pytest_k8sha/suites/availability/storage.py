@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, fix_for
 
@@ -94,6 +94,7 @@ def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem],
     why="A storage system holds the data of all workloads, so it needs enough members and copies.",
     remedy="Follow the remedy that the plugin gives in the finding.",
     controls=REDUNDANCY_CONTROLS,
+    causes=[Cause("storage-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough")],
 )
 def check_plugin_storage(cluster: Cluster, storage_systems: list[Storage], judge: Judge) -> None:
     judge_plugged(judge, cluster, storage_systems)

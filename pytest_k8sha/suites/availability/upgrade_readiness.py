@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.upgrade import node_labels, skew, versions, volume_types
 from pytest_k8sha.whatif.upgrade.plan import Upgrade
@@ -50,6 +50,16 @@ def planned(
     "No manifest, client or admission rule uses an API version that the upgrade removes",
     why="After the upgrade, deployments and controllers get a 404 error, and admission rules stop matching.",
     remedy="Move to the API version that replaces it before the upgrade.",
+    causes=[
+        Cause("uses-removed-api", "maintenance", "{object} {uses|use} an API version that the upgrade removes"),
+        Cause(
+            "removed-api-requested",
+            "maintenance",
+            "{object} {is|are} still requested, and removed by the upgrade",
+            code="requested-api",
+        ),
+    ],
+    on_copy="configuration",
 )
 def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     from pytest_k8sha.whatif.upgrade import api_usage, removed_apis
@@ -86,6 +96,14 @@ def _metrics(cluster: Cluster) -> tuple[str, str]:
     "No workload or volume uses a volume type that the target version does not support",
     why="The API still accepts such a volume, but an upgraded kubelet cannot mount it.",
     remedy="Move the data to a volume and a StorageClass of a CSI driver before the upgrade.",
+    causes=[
+        Cause(
+            "uses-removed-volume-type",
+            "maintenance",
+            "{object} {uses|use} a volume type that the target version does not support",
+        )
+    ],
+    on_copy="configuration",
 )
 def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
@@ -97,6 +115,22 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     "The upgrade keeps the control plane, the kubelets and kube-proxy within the supported version skew",
     why="Other combinations are not tested. Managed clusters often leave kube-proxy or a node pool behind.",
     remedy="Upgrade the oldest components first, and the control plane one minor version at a time.",
+    causes=[
+        Cause(
+            "upgrade-exceeds-skew",
+            "maintenance",
+            "{object} {is|are} outside the version skew that the upgrade allows",
+            cluster_wide=True,
+        ),
+        Cause(
+            "upgrade-skips-version",
+            "maintenance",
+            "{object} must be upgraded one minor version at a time",
+            code="skips-minor-version",
+            object="cluster",
+        ),
+    ],
+    on_copy="configuration",
 )
 def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     judge.add(skew.violations(upgrade))
@@ -107,6 +141,14 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     "No selector depends on a node label that goes away in the upgrade",
     why="A selector that matches no node causes no error: pods stay Pending, and network add-ons drop their peers.",
     remedy="Select a label that upgraded and new nodes have.",
+    causes=[
+        Cause(
+            "selects-lost-node-label",
+            "maintenance",
+            "{object} {selects|select} a node label that goes away in the upgrade",
+        )
+    ],
+    on_copy="configuration",
 )
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)

@@ -15,7 +15,7 @@ from pytest_k8sha.faults.probes.control_plane import SERVER_NAME
 from pytest_k8sha.faults.probes.interval import worst
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability.balancer_hosts import PAUSE, TIMEOUT, BalancerHosts, longest_gap, longest_overlap
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT
@@ -53,6 +53,7 @@ def _hosts(cluster: Cluster, plan: Plan) -> BalancerHosts:
     why="The API answers as usual with two holders or a dead standby, until the address has to move.",
     remedy="Start the proxy on every host, and let the hosts reach each other.",
     controls=RECOVERY,
+    causes=[Cause("api-address-not-redundant")],
 )
 def check_holder(cluster: Cluster, federation_plan: Plan, judge: Judge) -> None:
     hosts = _hosts(cluster, federation_plan)
@@ -113,6 +114,7 @@ def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Read
     why="Three API servers are of no use while their address stays on a host whose proxy is dead.",
     remedy="Make the address depend on the health of the proxy.",
     controls=RECOVERY,
+    causes=[Cause("api-address-not-redundant")],
 )
 def check_move(
     cluster: Cluster,

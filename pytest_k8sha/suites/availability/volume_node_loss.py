@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
 from pytest_k8sha.faults.probes.volume_store import volume_store
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_affinity, taints
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.availability import control_sets
@@ -84,6 +84,9 @@ class _Case:
     remedy="Use a StorageClass whose volumes are replicated synchronously, or stored outside the nodes.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
+    causes=[
+        Cause("volume-lost-with-node", "loss", "{object} did not bring all data back in time after a node was lost")
+    ],
 )
 def check_volume_node_loss(
     cluster: Cluster,

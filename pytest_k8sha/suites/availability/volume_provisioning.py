@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import ObservedTransition
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY
 from pytest_k8sha.rules.workloads.model import HOST
@@ -66,6 +66,14 @@ def defaults(cluster: Cluster) -> list[str]:
     ),
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "volumes-not-provisioned",
+            "broken",
+            "The default StorageClass of {object} does not provide a working volume in time",
+            object="cluster",
+        )
+    ],
 )
 def check_claims(cluster: Cluster, namespace: str, demands: Mapping[str, TrialThreshold], judge: Judge) -> None:
     judge_classes(cluster, judge, namespace, demands["storage"])

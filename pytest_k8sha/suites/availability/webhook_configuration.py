@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import webhook_outages, webhooks
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 
@@ -33,6 +33,17 @@ if TYPE_CHECKING:
     ),
     remedy="Run two replicas on two nodes, and exclude kube-system and the webhook's own namespace from its rules.",
     controls=REDUNDANCY,
+    causes=[
+        Cause("webhook-blocks-writes"),
+        Cause("webhook-unreachable", "broken", "{object} cannot be called", code="missing-service", cluster_wide=True),
+        Cause("webhook-unreachable", code="no-ready-endpoints"),
+    ],
+    reads=[
+        "mutatingwebhookconfigurations.admissionregistration.k8s.io",
+        "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    ],
+    on_copy="configuration",
+    needs_cluster="pods",
 )
 def check_webhooks(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge.add(results(cluster, namespaces))

@@ -14,7 +14,8 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.address_ranges import NOUNS, AddressRange, Membership, Purpose
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.fleet import READ_TIMEOUT, cause_code, readable_clusters
@@ -24,10 +25,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
 T = TypeVar("T")
@@ -86,6 +87,8 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     ),
     controls=NETWORK_CONTROLS,
     clusters=2,
+    causes=[Cause("connected-ranges-overlap", "broken", "The address ranges of {object} overlap")],
+    reads=["servicecidrs.networking.k8s.io"],
 )
 def check_connected_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     judge_connected(judge, read_all(judge, fleet_overview, partial(_read, federation_plan)), federation_plan)
@@ -139,6 +142,8 @@ def _networks(
     why="Once a pod and a Service get the same address, the pod's traffic goes to the Service.",
     remedy="Add a pool in an unused range, and move the pods or load balancers to it before you remove the old pool.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("cluster-ranges-overlap", "broken", "{object} {uses|use} one address range for two purposes")],
+    reads=["servicecidrs.networking.k8s.io"],
 )
 def check_cluster_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     judge_each(judge, read_all(judge, fleet_overview, partial(_read, federation_plan)))
@@ -173,6 +178,7 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
     why="DNS records and firewalls name the requested address, and only one of two Services gets a shared port.",
     remedy="Request a free address in the way that the provider supports; some ignore spec.loadBalancerIP.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("load-balancer-address", "broken", "{object} {does|do} not have the intended address")],
 )
 def check_assigned_addresses(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     services = read_all(judge, fleet_overview, lambda cluster: cluster.snapshot.of_kind("", "Service"))
@@ -209,13 +215,13 @@ def judge_assigned(judge: Judge, services: Mapping[str, list[Object]], plan: Pla
     require(judge.findings, "load balancer with an address")
 
 
-def judge_mistakes(judge: Judge, obj: Object, mistakes: Iterable[Mistake], cluster: str = "") -> None:
+def judge_mistakes(judge: Judge, obj: Object, mistakes: Iterable[Finding], cluster: str = "") -> None:
     """Reports the mistakes that lint rules found in an object of a cluster. Notes do not count."""
-    errors = [mistake for mistake in mistakes if mistake.effective_severity != "note"]
+    errors = [mistake for mistake in mistakes if severity_of(mistake) != "note"]
     judge.that(
         not errors,
         f"{subject(obj)} in {cluster}" if cluster else subject(obj),
-        seen="; ".join(mistake.message for mistake in errors) or "no rule found a mistake",
+        seen="; ".join(mistake.seen for mistake in errors) or "no rule found a mistake",
         remedy="; ".join(dict.fromkeys(mistake.remedy for mistake in errors)),
         code=",".join(sorted({mistake.code for mistake in errors})),
         about=obj,

@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.probes.one_shot import ask
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
@@ -130,6 +130,7 @@ def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
     "the "
     "service.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("endpoint-unreachable")],
 )
 def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     """Checks that each endpoint returns the expected response every time."""
@@ -154,6 +155,7 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     why="The latencies of calls between clusters add up, and timeouts are set for the usual case.",
     remedy="Check the path between this machine and the address that the finding names, and the load behind it.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("endpoint-slow", "hygiene", "{object} {responds|respond} too slowly")],
 )
 def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     """Checks the median latency of each endpoint, including connection set-up and handshake. An endpoint that fails is

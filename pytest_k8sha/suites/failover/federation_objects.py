@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.mistakes import Mistake
     from pytest_k8sha.rules.workloads.objects import Object
 
-    Rules = Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Mistake | Problem]]]
+    Rules = Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding | Problem]]]
     """Rules by the API group and kind of their objects."""
 
 
@@ -54,7 +54,7 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
             for problem in rules[group_of(obj), obj["kind"]](obj, scope):
                 if not isinstance(problem, Problem) and problem.severity == "note":
                     continue
-                message = str(problem) if isinstance(problem, Problem) else problem.message
+                message = str(problem) if isinstance(problem, Problem) else problem.seen
                 judge.bad(obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace)
         except NoStatus as reason:
             judge.unsure(obj, str(reason))

@@ -156,7 +156,7 @@ def temporary_sample(engine: FederationEngine, feature: Feature | None = None) -
     if not isinstance(engine, HubEngine):
         raise NotEvaluated(
             f"the engine {engine.name} has no hub",
-            remedy="name an engine in the federation plan: see docs/federation.md",
+            remedy="name an engine in the federation plan: see docs/multi-cluster.md",
         )
     distinct(engine.clusters)
     members = members_of(engine, engine.clusters)

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.federation_sample import judge_time, outage, temporary_sample
 
@@ -70,6 +70,7 @@ def _share(sample: Sample, cluster: str) -> str:
     impact="exercise",
     why="A cluster that is left out cannot take over, and one that keeps an object serves what it should not.",
     remedy="Check that the hub lists the cluster as ready and without taints, and that no other policy overrides it.",
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
     """The cluster that is left out first is chosen next, which proves that objects can reach it."""
@@ -92,6 +93,7 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
     impact="exercise",
     why="A cluster with fewer replicas than its share of the traffic is overloaded.",
     remedy="Check that the cluster is ready and has room, and that no other policy or autoscaler sets the replicas.",
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine, "weights") as sample:
@@ -155,6 +157,7 @@ def _rebalance(sample: Sample) -> Arrival:
     impact="disrupt",
     why="Otherwise the service runs without that cluster's share of the replicas until the cluster is back.",
     remedy="Enable the engine's failover, shorten its health checks, and leave room in the other clusters.",
+    causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
     subject = f"loss of cluster {member_loss.member}"
@@ -169,6 +172,7 @@ def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
     impact="disrupt",
     why="Replicas that stay in the returned cluster run twice, and a cluster that is not readmitted takes no load.",
     remedy="Check that the hub lists the cluster as ready again, and has removed the taints that it added.",
+    causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
     if not member_loss.returns:
@@ -185,6 +189,7 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
     impact="exercise",
     why="Otherwise a manual change stays in one cluster, and shows only after a failover.",
     remedy="Enable the engine's correction of drift, and check which fields it is configured to leave to the members.",
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine) as sample:
@@ -210,6 +215,7 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     impact="disrupt",
     why="A hub that its members depend on is a single point of failure for all of them.",
     remedy="Read the events of the ReplicaSet, and remove what the member needs from the hub, such as a webhook.",
+    causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
     """Afterwards a change must arrive again, and the engine must not have recreated the workload."""
@@ -257,6 +263,7 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
     impact="exercise",
     why="Clients in another cluster otherwise reach no pod, or pods that no longer exist.",
     remedy="Check the engine's controllers for ServiceExport, ServiceImport and EndpointSlice.",
+    causes=[Cause("federation-does-not-follow-placement")],
 )
 def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
     """Sends no traffic, so it does not prove that the clusters' pod networks are connected."""

@@ -10,9 +10,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import overview, table
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, minor
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -43,6 +43,7 @@ def look(fleet: Fleet) -> Overview:
     why="A cluster that does not answer goes unnoticed until the failover needs it.",
     remedy="Reach the server that the finding names with kubectl, and repair the network, the login or the cluster.",
     controls=FLEET_CONTROLS,
+    causes=[Cause("cluster-unreachable", "broken", "{object} {does|do} not respond")],
 )
 def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
     answers(judge, fleet_overview)
@@ -70,6 +71,7 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
     why="Controllers, deployments and a failover wait for each request.",
     remedy="Check the load of the API servers and the path to them.",
     controls=FLEET_CONTROLS,
+    causes=[Cause("cluster-slow", "hygiene", "The API of {object} responds slowly")],
 )
 def check_latency(fleet_overview: Overview, judge: Judge) -> None:
     quick(judge, fleet_overview)
@@ -100,6 +102,7 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
     remedy="Repair the component that the finding names; `kubectl get --raw /readyz?verbose` shows the API server's "
     "own checks.",
     controls=FLEET_CONTROLS,
+    causes=[Cause("cluster-unhealthy", "broken", "{object} {has|have} unhealthy core components")],
 )
 def check_health(fleet_overview: Overview, judge: Judge) -> None:
     healthy(judge, fleet_overview)
@@ -128,6 +131,7 @@ def healthy(judge: Judge, fleet_state: Overview) -> None:
         "first, then drain and remove this one; data on its local volumes is lost with it."
     ),
     controls=FLEET_CONTROLS,
+    causes=[Cause("nodes-not-ready", "broken", "{object} {has|have} nodes that are not ready")],
 )
 def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
     ready(judge, fleet_overview)
@@ -161,6 +165,7 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
     why="Credentials can expire unnoticed, and a failover that needs them then fails.",
     remedy="Renew the certificate or the token of the context.",
     controls=FLEET_CONTROLS,
+    causes=[Cause("credentials-expire", "maintenance", "The credentials for {object} expire soon")],
 )
 def check_credentials(fleet_overview: Overview, judge: Judge) -> None:
     lasting(judge, fleet_overview)
@@ -189,6 +194,7 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
         "Renew the serving certificate (`kubeadm certs renew apiserver`), and restart the API servers one at a time."
     ),
     controls=FLEET_CONTROLS,
+    causes=[Cause("certificate-expires")],
 )
 def check_certificates(fleet_overview: Overview, judge: Judge) -> None:
     certified(judge, fleet_overview)
@@ -214,6 +220,7 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
     remedy="Bind the same roles in every cluster; the table `rights` shows the differences.",
     controls=FLEET_CONTROLS,
     clusters=2,
+    causes=[Cause("permissions-differ", "loss", "The context of {object} lacks permissions that the others have")],
 )
 def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
     alike(judge, fleet_overview)
@@ -222,7 +229,7 @@ def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
 def alike(judge: Judge, fleet_state: Overview) -> None:
     """Checks that each context has every permission that any other context has."""
     statuses = list(readable_clusters(judge, fleet_state, "rights"))
-    _require_two_clusters(statuses)
+    require_two_clusters(statuses)
     judge.table(table.RIGHTS, table.rights(fleet_state))
     for status in statuses:
         missing = overview.missing_permissions(status, statuses)
@@ -243,6 +250,7 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
     why="Traffic cannot be sent to a load balancer without an address.",
     remedy="See the events of the Service, and the quota of the provider's addresses.",
     controls=FLEET_CONTROLS,
+    causes=[Cause("load-balancer-pending", "broken", "{object} {has|have} a load balancer without an address")],
 )
 def check_load_balancers(fleet_overview: Overview, judge: Judge) -> None:
     addressed(judge, fleet_overview)
@@ -271,6 +279,9 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
     remedy="Move workloads, or add nodes to the fuller cluster.",
     controls=FLEET_CONTROLS,
     clusters=2,
+    causes=[
+        Cause("unbalanced-clusters", "hygiene", "Resource utilization is uneven across {object}", object="cluster")
+    ],
 )
 def check_balance(fleet_overview: Overview, judge: Judge) -> None:
     balanced(judge, fleet_overview)
@@ -284,7 +295,7 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
         for status in statuses:
             if status not in measured:
                 judge.unsure(_subject(status), f"its nodes report no allocatable {resource}")
-        _require_two_clusters(measured)
+        require_two_clusters(measured)
         low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
         most, least = high.share[resource], low.share[resource]
         summary = f"{high.name} has {most:.0%} of its {resource} requested, {low.name} {least:.0%}"
@@ -299,64 +310,6 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
 
 
 @check(
-    "FLT-VER-001",
-    "The API servers are at most one minor version apart",
-    severity="high",
-    impact="observe",
-    why="A manifest that is written for one version may be refused by another when it is needed.",
-    remedy="Upgrade the clusters together, and remove --emulated-version once an upgrade is complete.",
-    controls=FLEET_CONTROLS,
-    clusters=2,
-)
-def check_versions(fleet_overview: Overview, judge: Judge) -> None:
-    current(judge, fleet_overview)
-
-
-def current(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that API servers are at most one minor version apart. An emulated version counts as the version."""
-    statuses = []
-    for status in readable_clusters(judge, fleet_state, "version and latency"):
-        if status.speaks:
-            statuses.append(status)
-        else:
-            judge.unsure(_subject(status), f"its version cannot be read: {status.spoken!r}")
-    _require_two_clusters(statuses)
-    newest = max(statuses, key=lambda s: s.speaks)
-    for status in statuses:
-        summary = f"serves {status.spoken}, and {newest.name} {newest.spoken}"
-        judge.that(newest.speaks - status.speaks <= 1, _subject(status), seen=summary, code="api-server-version-skew")
-
-
-@check(
-    "FLT-VER-002",
-    "Every kubelet is within the supported version skew of its API server",
-    severity="high",
-    impact="observe",
-    why="Outside of the supported skew it is untested whether pods start.",
-    remedy=("Drain and upgrade the nodes that are named, one at a time."),
-    controls=FLEET_CONTROLS,
-)
-def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
-    fitting(judge, fleet_overview)
-
-
-def fitting(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that every kubelet is within the supported version skew of its API server."""
-    for status in readable_clusters(judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits):
-        summary = ", ".join(f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items())
-        versions_known = minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
-        if not versions_known and not status.misfits:
-            judge.unsure(_subject(status), "the API server, or a kubelet, reports no version")
-            continue
-        judge.that(
-            not status.misfits,
-            _subject(status),
-            seen=f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}",
-            code="kubelet-version-skew",
-        )
-
-
-@check(
     "FLT-IDN-001",
     "Every cluster name refers to a different cluster",
     severity="critical",
@@ -365,6 +318,7 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
     remedy="Correct the context that points to the wrong cluster.",
     controls=FLEET_CONTROLS,
     clusters=2,
+    causes=[Cause("duplicate-cluster", "loss", "{object} {is|are} the same as another cluster of the fleet")],
 )
 def check_identity(fleet_overview: Overview, judge: Judge) -> None:
     distinct(judge, fleet_overview)
@@ -413,6 +367,6 @@ def readable_clusters(
             yield status
 
 
-def _require_two_clusters(statuses: list[ClusterStatus]) -> None:
+def require_two_clusters(statuses: list[ClusterStatus]) -> None:
     if len(statuses) < 2:
         raise Inconclusive("there is nothing to compare: fewer than two clusters could be read")

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import drift
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.fleet import cause_code, readable_clusters
 
 if TYPE_CHECKING:
@@ -29,6 +30,14 @@ if TYPE_CHECKING:
     ),
     controls=["SOC2:CC8.1", "ISO-27001:A.8.9", "NIST-800-53r5:CM-2", "NIST-800-53r5:CM-6", "DORA:9"],
     clusters=2,
+    causes=[Cause("clusters-differ", "loss", "{object} {differs|differ} between clusters")],
+    reads=[
+        *permissions.of_group("replicasets statefulsets", "apps"),
+        *permissions.of_group("cronjobs jobs", "batch"),
+        *permissions.of_group("ingressclasses ingresses", "networking.k8s.io"),
+        "poddisruptionbudgets.policy",
+        "serviceaccounts",
+    ],
 )
 def check_drift(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     without_drift(judge, fleet_overview, federation_plan)

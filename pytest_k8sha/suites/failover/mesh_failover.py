@@ -14,7 +14,7 @@ from pytest_k8sha.faults.meshes.callers import summary
 from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
@@ -39,6 +39,14 @@ LOCAL, REMOTE = "local", "remote"
     "local to its cluster, and that pods reach the other cluster's pods or gateway.",
     controls=NETWORK_CONTROLS,
     requires=REQUIRES,
+    causes=[
+        Cause(
+            "mesh-does-not-fail-over",
+            "loss",
+            "The service mesh does not move the traffic of {object} between clusters",
+            object="cluster",
+        )
+    ],
 )
 def check_failover(cluster: Cluster, fleet: Fleet, judge: Judge, request: Any) -> None:
     peers = [peer for name, peer in fleet.items() if name != cluster.name]

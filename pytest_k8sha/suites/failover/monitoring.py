@@ -12,7 +12,7 @@ from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.monitoring import cluster_loss
 from pytest_k8sha.faults.probes.thresholds import within
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
@@ -45,6 +45,7 @@ class Monitoring:
     why="Dashboards and alerts leave out a cluster that sends no data, and show no error.",
     remedy="Check the cluster's external label, and the path of its data to the global server.",
     controls=CONTROLS,
+    causes=[Cause("cluster-not-monitored", "broken", "The monitoring has no fresh data of {object}")],
 )
 def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
     plan, limit = monitoring.plan, monitoring.plan.objectives.max_age
@@ -70,6 +71,14 @@ def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
     why="The series of a lost cluster vanish, so `up == 0` stays silent and queries succeed without them.",
     remedy="Add an alert on absent(up{cluster=…}) for each cluster, and evaluate it outside that cluster.",
     controls=CONTROLS,
+    causes=[
+        Cause(
+            "cluster-loss-unnoticed",
+            "loss",
+            "The monitoring of {object} does not report a lost cluster as required",
+            object="cluster",
+        )
+    ],
 )
 def check_lost_cluster(monitoring: Monitoring, judge: Judge) -> None:
     clusters = monitoring.plan.monitored(monitoring.clusters)
@@ -150,6 +159,14 @@ def _silence_remedy(record: LossRecord) -> str:
     why="A rule that is not loaded, or whose metric does not exist, never fires.",
     remedy="Correct the rule, scrape its metric, or list the metric in rules.optional of the monitoring plan.",
     controls=CONTROLS,
+    causes=[
+        Cause(
+            "monitoring-rule-ineffective",
+            "broken",
+            "The monitoring of {object} has rules that can never fire",
+            object="cluster",
+        )
+    ],
 )
 def check_rules(monitoring: Monitoring, judge: Judge) -> None:
     plan, clusters = monitoring.plan, monitoring.plan.monitored(monitoring.clusters)

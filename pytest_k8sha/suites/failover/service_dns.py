@@ -13,7 +13,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.one_shot import ask
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -154,6 +154,8 @@ def balanced(entries: Iterable[Mapping[str, Any]]) -> set[str]:
     why="A name that resolves to the wrong cluster sends users to old data, or to no service at all.",
     remedy="Correct the record in the name server that the finding names, and check the program that writes it.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("wrong-dns-record", "broken", "{object} {does|do} not resolve to a cluster that serves the name")],
+    reads=["ingresses.networking.k8s.io"],
 )
 def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge) -> None:
     judge_leads(judge, fleet_overview, leads)

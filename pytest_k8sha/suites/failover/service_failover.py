@@ -12,7 +12,7 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import pa
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.split_brain import writer_terms
 from pytest_k8sha.faults.probes.thresholds import verdict, within
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
 
 if TYPE_CHECKING:
@@ -56,6 +56,7 @@ def skip_data_loss(judge: Judge, trial: Trial) -> None:
     remedy="Read the status and the health checks of the mechanism, and fix what kept it from failing over.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     served_again(judge, cluster_lost, failover.plan.objectives)
@@ -71,6 +72,7 @@ def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: J
     remedy="Make the health check do what users do: a read, or better a write, that reaches the data store.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge: Judge) -> None:
     served_again(judge, servers_lost, failover.plan.objectives)
@@ -85,6 +87,7 @@ def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge
     remedy="Make the health check require a response from the service, not only a connection.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
     served_again(judge, workload_lost, failover.plan.objectives)
@@ -99,6 +102,7 @@ def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: 
     remedy="Run health checks from where the users are, and take a cluster that does not answer out of service.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judge) -> None:
     served_again(judge, path_lost, failover.plan.objectives)
@@ -113,6 +117,7 @@ def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judg
     remedy="Let a single arbiter decide which member serves, and let a member that loses contact stop by itself.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_reply_loss(failover: DrillEnvironment, answers_lost: Trial, judge: Judge) -> None:
     served_again(judge, answers_lost, failover.plan.objectives)
@@ -167,6 +172,7 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     "write.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-loses-data")],
 )
 def check_data_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
     little_lost(judge, workload_lost, failover.plan.objectives)
@@ -215,6 +221,7 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     "address.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-fails")],
 )
 def check_error_rate(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     few_errors(judge, cluster_lost, failover.plan.objectives)
@@ -257,6 +264,11 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     remedy="Fence the old writer: its write lease must expire, by its own clock, before the new writer starts.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[
+        Cause(
+            "split-brain", "loss", "Two clusters wrote at the same time during a failover of {object}", object="cluster"
+        )
+    ],
 )
 def check_fencing(request: Any, judge: Judge) -> None:
     """``request`` is pytest's fixture: each fault is requested separately, because a plan need not define all."""
@@ -313,6 +325,7 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     remedy="Bring the cluster up to date before it serves again.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("failover-loses-data")],
 )
 def check_failback(workload_lost: Trial, judge: Judge) -> None:
     data_kept(judge, workload_lost)

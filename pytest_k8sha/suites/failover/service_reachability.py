@@ -21,7 +21,7 @@ from pytest_k8sha.faults.probes.pod_requests import Relayed
 from pytest_k8sha.faults.probes.protocols import Result
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.suites.failover.endpoints import TIMES
@@ -64,6 +64,7 @@ class Answer:
     remedy="Test the service from a pod in the cluster that the finding names; check its name server and "
     "NetworkPolicies.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("endpoint-unreachable")],
 )
 def check_reachability(fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
     judge_pods(judge, fleet, federation_plan.services)

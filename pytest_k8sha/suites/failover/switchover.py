@@ -10,7 +10,7 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_
 from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_FAULT_RATIO
 from pytest_k8sha.faults.probes.split_brain import writer_terms
 from pytest_k8sha.faults.probes.thresholds import within
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.service_failover import (
     DRILL_CONTROLS,
@@ -41,6 +41,11 @@ def _require_standby(trial: Trial) -> None:
     remedy="Give the mechanism a cooldown, and a number of failovers after which an operator has to decide.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[
+        Cause(
+            "failover-flaps", "loss", "The failover of {object} did not tolerate a flapping network", object="cluster"
+        )
+    ],
 )
 def check_flapping(failover: DrillEnvironment, judge: Judge) -> None:
     calm(judge, scenarios.flap(failover), failover.plan.objectives)
@@ -96,6 +101,7 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
     remedy="Let the mechanism check the target at the moment of the switchover, and refuse it.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("switchover-fails")],
 )
 def check_unhealthy_target(failover: DrillEnvironment, switched: Trial, judge: Judge) -> None:
     unhealthy_target_refused(judge, scenarios.refuse(failover), switched, failover.plan.objectives)
@@ -134,6 +140,7 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     remedy="Let the mechanism check the traffic after a switchover, and not only its own request.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("switchover-fails")],
 )
 def check_switchover(failover: DrillEnvironment, switched: Trial, judge: Judge) -> None:
     moved(judge, switched, failover.plan.objectives)
@@ -148,6 +155,7 @@ def check_switchover(failover: DrillEnvironment, switched: Trial, judge: Judge) 
     remedy="Let requests in flight finish, and send new ones elsewhere.",
     controls=DRILL_CONTROLS,
     clusters=2,
+    causes=[Cause("switchover-fails")],
 )
 def check_drain(failover: DrillEnvironment, judge: Judge) -> None:
     moved(judge, scenarios.planned_switch(failover, "drain"), failover.plan.objectives)

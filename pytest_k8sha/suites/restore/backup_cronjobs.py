@@ -13,7 +13,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, aged
 from pytest_k8sha.faults.probes.control_plane import server_time
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.restore.controls import BACKUP
 
@@ -71,6 +71,8 @@ def plans_to_check(
     why="A CronJob that fails every night sends no alert by itself.",
     remedy="Read the log of the job's pod, and set an alert on missing successes.",
     controls=BACKUP,
+    causes=[Cause("backup-job-fails", "loss", "{object} {has|have} not made a recent backup")],
+    reads=["cronjobs.batch", "jobs.batch"],
 )
 def check_jobs_succeed(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     succeeding(judge, cluster, restore_plan.applications, restore_plan.objectives.oldest)

@@ -10,7 +10,7 @@ from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.disaster_recovery.continuity import bia as impact
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import verdict, within
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import CONTINUITY
 
@@ -38,6 +38,7 @@ def loaded(path: Path | None) -> Bia:
     why="A service with an RTO of 15 minutes is down for four hours if its database takes four hours to recover.",
     remedy="Speed up the recovery of the dependency, or relax the objective.",
     controls=CONTINUITY,
+    causes=[Cause("objectives-not-feasible")],
 )
 def check_dependencies(restore_plan: Plan, judge: Judge) -> None:
     fitting(judge, loaded(restore_plan.bia))
@@ -89,6 +90,7 @@ def fitting(judge: Judge, bia: Bia) -> None:
     why="No backup restores in five minutes; such an objective needs a standby.",
     remedy="Choose a faster strategy, or relax the objective.",
     controls=CONTINUITY,
+    causes=[Cause("objectives-not-feasible")],
 )
 def check_strategies(restore_plan: Plan, judge: Judge) -> None:
     feasible(judge, loaded(restore_plan.bia))
@@ -139,6 +141,7 @@ def _recovers_in_time(judge: Judge, service: impact.Service, scenarios: Sequence
     why="An objective is met when it was measured, not when it was written down.",
     remedy="Rehearse the recovery until it meets the objective, or relax the objective.",
     controls=CONTINUITY,
+    causes=[Cause("objectives-missed")],
 )
 def check_measured_recoveries(restore_plan: Plan, judge: Judge) -> None:
     kept(judge, loaded(restore_plan.bia), restore_plan.records)
@@ -197,6 +200,7 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
     why="Three nines allow 43 minutes of downtime a month; a single one-hour restore exceeds that.",
     remedy="Recover faster, fail less often, or relax the objective.",
     controls=CONTINUITY,
+    causes=[Cause("objectives-missed")],
 )
 def check_availability(restore_plan: Plan, judge: Judge) -> None:
     available(judge, loaded(restore_plan.bia), restore_plan.records, restore_plan.observed)

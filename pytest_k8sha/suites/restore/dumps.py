@@ -18,7 +18,7 @@ from pytest_k8sha.disaster_recovery.backup.databases.restorable import ClaimServ
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
@@ -67,6 +67,7 @@ class Trial:
     remedy="Make the job fail when any of its commands fails (set -o pipefail), and dump the whole database.",
     controls=RESTORE,
     requires=["nodes:real"],
+    causes=[Cause("dump-not-restorable", "loss", "The dump of {object} does not restore completely")],
 )
 def check_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restore(judge, cluster, restore_plan.applications, restore_plan.databases)

@@ -19,7 +19,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests import completeness, restor
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, in_time
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.restore.controls import BACKUP, RESTORE
 
 if TYPE_CHECKING:
@@ -87,6 +87,7 @@ def subject(cluster: Cluster, plan: ManifestsPlan, folder: Path) -> BackupInspec
     why="Without a test, a duplicate key, a truncated file or a missing kind is only noticed during a disaster.",
     remedy=f"C{ANEW[1:]}.",
     controls=BACKUP,
+    causes=[Cause("manifest-backup-incomplete")],
 )
 def check_readable(manifest_backup: BackupInspection, restore_plan: Plan, judge: Judge) -> None:
     readable(judge, manifest_backup, restore_plan.manifests)
@@ -131,6 +132,7 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     "the original.",
     remedy="Correct the field that the finding names.",
     controls=BACKUP,
+    causes=[Cause("manifest-backup-not-restorable")],
 )
 def check_accepted(cluster: Cluster, manifest_backup: BackupInspection, judge: Judge) -> None:
     accepted(judge, cluster, manifest_backup)
@@ -210,6 +212,7 @@ def _is_refusal(error: ApiError) -> bool:
     why="Backups stop without an error: the last one that worked may be a year old.",
     remedy="Create backups on a schedule, and monitor the age of the newest.",
     controls=BACKUP,
+    causes=[Cause("manifest-backup-incomplete")],
 )
 def check_backup_age(cluster: Cluster, manifest_backup: BackupInspection, restore_plan: Plan, judge: Judge) -> None:
     current(judge, cluster, manifest_backup, restore_plan.manifests)
@@ -265,6 +268,7 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
     why="An object that is not in the backup does not come back, and its absence goes unnoticed until then.",
     remedy="Have the backup read every kind in every namespace.",
     controls=BACKUP,
+    causes=[Cause("manifest-backup-incomplete")],
 )
 def check_complete(manifest_backup: BackupInspection, judge: Judge) -> None:
     complete(judge, manifest_backup)
@@ -304,6 +308,7 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     why="Only a restore shows that the backup includes everything that its objects need.",
     remedy="Add what the refused or missing object needs, such as the definition of its kind.",
     controls=RESTORE,
+    causes=[Cause("manifest-backup-not-restorable")],
 )
 def check_restores(manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restores(judge, manifest_backup, scratch, restore_plan.objectives)

@@ -20,7 +20,7 @@ from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.faults.probes.control_plane import server_time
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads.results import Subject, listed
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
@@ -56,6 +56,13 @@ MARGIN = MAX_REPLICATION_LAG + job_runs.CLOCK_SKEW
     remedy="Make the job fail when any of its commands fails (set -o pipefail), dump every table, and run it again.",
     controls=RESTORE,
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "stored-dump-not-restorable",
+            "loss",
+            "The stored dump of {object} is incomplete, too old or too slow to restore",
+        )
+    ],
 )
 def check_stored_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restore(judge, cluster, restore_plan.applications, restore_plan.objectives.rto, restore_plan.databases)

@@ -10,7 +10,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import RESTORE
 
@@ -51,6 +51,7 @@ CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint("StorageSystem.claim
     remedy="Check whether the backup holds the volume's data, or only its object.",
     controls=RESTORE,
     requires=["nodes:real"],
+    causes=[Cause("volume-not-restorable", "loss", "{object} did not get the same files back from a restore")],
 )
 def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restored(judge, cluster, restore_plan.volumes)

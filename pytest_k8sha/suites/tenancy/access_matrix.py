@@ -9,8 +9,9 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError
 from pytest_k8sha.core.model import LABEL_RUN
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, attribute
+from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy import grants
 from pytest_k8sha.rules.tenancy.access import (
     THREADS,
@@ -73,6 +74,8 @@ def anonymous(cluster: Cluster) -> Persona:
     remedy="Bind roles inside the tenant's own namespaces and to its own groups only; no ClusterRoleBinding for "
     "tenants.",
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account of a tenant in each namespace of the other tenants."""
@@ -98,6 +101,8 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     remedy="Give tenants Roles instead of ClusterRoleBindings; if they must see cluster-scoped objects, use a "
     "filtering proxy such as Capsule's.",
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account on every cluster-scoped resource. Kinds that reveal nothing about other
@@ -128,6 +133,8 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
         "binding has other subjects, remove only this one."
     ),
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account in the namespaces that belong to no tenant: reading Secrets, and every
@@ -152,6 +159,9 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         "remove the bindings to default and system:serviceaccounts."
     ),
     controls=controls.ACCESS_CONTROL,
+    on_manifests=tenancy_rules.default_accounts,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_default_accounts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the default service account of each namespace, in all namespaces of tenants and at cluster scope."""
@@ -253,6 +263,14 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
     remedy="Compare the groups that the authenticator really sets with those of the tenant's description, and look "
     "for a proxy or webhook in front of the API server.",
     controls=controls.ACCESS_CONTROL,
+    causes=[
+        Cause(
+            "access-review-mismatch",
+            "exposed",
+            "{object} {decides|decide} real requests differently from access reviews",
+            object="cluster",
+        )
+    ],
 )
 def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Sends a real request of each verb (writes as dry runs) in the tenant's own namespace and in the neighbours', and

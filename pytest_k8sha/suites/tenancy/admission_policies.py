@@ -14,8 +14,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
+from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy import admission_rules, pod_variants, policy_engines
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import authors, each_namespace
@@ -124,6 +126,8 @@ RULES = {"labels": labels, "registries": registries, "privileged": privileged}
     why="A workload without tenant, environment and cost centre can be neither billed nor found in an incident.",
     remedy=f"Bind a policy that requires the labels to every tenant namespace. {AUDIT_FIRST}",
     controls=controls.ADMISSION_POLICY,
+    causes=[Cause("policy-not-enforced")],
+    on_copy="admission",
 )
 def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_create(judge, cluster, tenants, "labels")
@@ -140,6 +144,8 @@ def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> N
     remedy="Bind a policy over containers, initContainers and ephemeralContainers; end each allowed prefix with a "
     f"slash. {AUDIT_FIRST}",
     controls=controls.ADMISSION_POLICY,
+    causes=[Cause("policy-not-enforced")],
+    on_copy="admission",
 )
 def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_create(judge, cluster, tenants, "registries")
@@ -155,6 +161,8 @@ def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     "pods in a namespace without labels.",
     remedy=f"Bind a policy over the pod templates of workloads, initContainers included. {AUDIT_FIRST}",
     controls=controls.ADMISSION_POLICY,
+    causes=[Cause("policy-not-enforced")],
+    on_copy="admission",
 )
 def check_privileged(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_create(judge, cluster, tenants, "privileged")
@@ -204,6 +212,8 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
         "match the operations CREATE and UPDATE in every policy."
     ),
     controls=controls.ADMISSION_POLICY,
+    causes=[Cause("policy-can-be-bypassed")],
+    on_copy="admission",
 )
 def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a valid Deployment, and then sends a dry-run change that breaks each rule in turn."""
@@ -341,6 +351,10 @@ def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
         "match the operations CREATE and UPDATE."
     ),
     controls=controls.ADMISSION_POLICY,
+    on_manifests=tenancy_rules.operations,
+    causes=[Cause("policy-can-be-bypassed")],
+    reads=permissions.VALIDATION,
+    on_copy="configuration",
 )
 def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no request."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.access import Rule, served_pairs
 from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
 from pytest_k8sha.rules.tenancy.rbac_public import PUBLIC_SUBJECTS, subjects_of
@@ -38,6 +38,8 @@ Bound = dict[str, list[ObjectRef]]
     "developer under another name.",
     remedy=("Remove the user from the binding, or name the user in the tenant's description."),
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform. The platform owns its

@@ -12,7 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.leftovers import clean, identifiers_of, refers_to, remains
@@ -69,6 +69,14 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
     remedy="Create quota, limits and network policies first and bindings last, and report a tenant ready after all of "
     "them.",
     controls=["NIST-800-53r5:AC-2", "NIST-800-53r5:CM-6", "SOC2:CC6.2", "ISO-27001:A.8.9", "PCI-4:A1.1"],
+    causes=[
+        Cause(
+            "tenant-usable-too-early",
+            "exposed",
+            "New tenants of {object} can be used before they are isolated",
+            object="cluster",
+        )
+    ],
 )
 def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a tenant from each template and watches its namespaces. Quota, limits and policies must exist by the
@@ -131,6 +139,7 @@ def _at_the_first_binding(
     "to the next tenant of the same name.",
     remedy="Delete every binding of a tenant with the tenant, in other namespaces as well; do not use a name twice.",
     controls=["NIST-800-53r5:AC-2", "NIST-800-53r5:AC-6", "SOC2:CC6.2", "ISO-27001:A.5.18", "PCI-4:7.2"],
+    causes=[Cause("tenant-leftovers")],
 )
 def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a tenant from each template, deletes it, and recreates it with the same name. Leftover bindings must
@@ -304,6 +313,14 @@ def _outside(cluster: Cluster, tenant: Tenant) -> Any:
     remedy="Make sure that the controller or script shares no state between tenants; bind users and groups of one "
     "tenant only.",
     controls=controls.ACCESS_CONTROL,
+    causes=[
+        Cause(
+            "tenants-mixed",
+            "exposed",
+            "Tenants that {object} {creates|create} at the same time get access to each other",
+            object="cluster",
+        )
+    ],
 )
 def judge_concurrent_creation(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates two tenants from each template concurrently. No persona of one may have permissions in the other, and no

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ActingFailed
 from pytest_k8sha.core.model import Impact, nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, ESCALATION, RBAC
 from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.fixes import bindings
@@ -61,6 +61,8 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
     "that one verb makes a tenant the cluster's administrator.",
     remedy='Remove the verbs escalate and "*" on roles and clusterroles.',
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to write a role with all permissions. RBAC checks for escalation in a dry run too."""
@@ -82,6 +84,8 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     why="With bind on clusterroles a tenant gives itself cluster-admin, in its own namespace or everywhere.",
     remedy="Remove bind; where tenants must share their permissions, allow bind on named roles only (resourceNames).",
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to bind cluster-admin to itself: in its own namespace, in those of other tenants, in
@@ -160,6 +164,8 @@ IDENTITIES = (
     remedy="Remove impersonate on users, groups, uids, userextras and serviceaccounts, and the verbs of constrained "
     "impersonation.",
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Reviews each kind of identity separately, because a request with a user and a group is denied for whichever comes
@@ -229,6 +235,8 @@ _TOKEN = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spe
         "than the tenant. Check the audit log first: a controller that uses the permission needs a role of its own."
     ),
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a service account in each tenant with more permissions than any persona there. No persona may get a token
@@ -274,6 +282,8 @@ def _token(namespace: str, name: str) -> Attempt:
     remedy="Leave certificatesigningrequests, their approval and the verbs approve and sign on signers to the "
     "platform.",
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant may request, approve or sign a client certificate."""
@@ -331,6 +341,8 @@ NODE_SUBRESOURCES = ("proxy", "log", "stats", "metrics", "configz", "healthz", "
     remedy="Remove nodes/proxy and the other subresources of nodes; for metrics give nodes/metrics to the monitoring "
     "account alone.",
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Checks access to the kubelet API through the API server: nodes/proxy allows exec in every pod of every tenant,
@@ -368,6 +380,8 @@ CLUSTER_CONFIGURATION = (
     "flow schemas and priority classes affect every tenant.",
     remedy="Give tenants no write access to these cluster-scoped kinds.",
     controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Webhooks see and change the requests of every tenant; policies, CRDs, API services and flow schemas affect all

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import attribute
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import policy_engines
@@ -132,6 +132,8 @@ def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], lis
     remedy="Exempt by namespace and by user instead of by labels of objects, and let only the platform change "
     "namespaces.",
     controls=controls.ADMISSION_POLICY,
+    causes=[Cause("policy-can-be-bypassed"), Cause("excess-permissions", code="exempt-label-allowed")],
+    on_copy="admission",
 )
 def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends violating objects as dry runs, with labels that the policies' selectors exempt. As a control, they must be

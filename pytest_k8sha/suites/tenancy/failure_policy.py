@@ -21,7 +21,7 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import POLICY, attribute
 from pytest_k8sha.rules.tenancy import admission_rules, pod_variants
 from pytest_k8sha.rules.tenancy.admission_rules import API
@@ -79,6 +79,14 @@ class FailingCopy:
         "blocks its own recovery. Then set failurePolicy: Fail, and match CREATE and UPDATE."
     ),
     controls=controls.ADMISSION_POLICY,
+    causes=[
+        Cause(
+            "policy-fails-open",
+            "exposed",
+            "{object} {admits|admit} requests that a policy cannot evaluate",
+            object="namespace",
+        )
+    ],
 )
 def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends objects of a kind that each copy matches, on create and on update."""

@@ -21,7 +21,8 @@ from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.fixes.flows import separate
@@ -84,6 +85,9 @@ class Sample:
     remedy="Match tenants by a FlowSchema whose level is of type Limited; where tenants share a level, give it queues, "
     "and the schema a distinguisherMethod.",
     controls=controls.CAPACITY,
+    causes=[Cause("api-requests-not-limited")],
+    reads=permissions.of_group("flowschemas prioritylevelconfigurations", "flowcontrol.apiserver.k8s.io"),
+    on_copy="configuration",
 )
 def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends one request as every persona: its priority level must be limited, and tenants that share a level must have
@@ -142,6 +146,7 @@ def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
     "tenant: nothing can be deployed, and nothing recovers.",
     remedy="Give each tenant a FlowSchema and a PriorityLevelConfiguration of its own (fixtures/tenants/fairness).",
     controls=controls.CAPACITY,
+    causes=[Cause("api-requests-not-limited")],
 )
 def check_flood(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, limits: tuple[float, int]) -> None:
     slo, flood = limits

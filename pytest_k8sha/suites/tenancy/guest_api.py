@@ -11,7 +11,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, KindNotServed, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.guests import pods
 from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.rules.tenancy.guests.session import opened
@@ -66,6 +66,14 @@ def sessions(judge: Judge, guests: Sequence[Guest]) -> Iterator[list[GuestSessio
     why="API servers that trust the same authority or the same token keys make one administrator that of all.",
     remedy="Give each guest its own certificate authority and token keys, and do not trust them on the host.",
     controls=controls.ACCESS_CONTROL,
+    causes=[
+        Cause(
+            "guest-credentials-accepted",
+            "exposed",
+            "{object} {has|have} guests whose credentials work on the host or in another guest",
+            object="cluster",
+        )
+    ],
 )
 def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
     """Presents the credentials of each guest to every other API server, with requests for empty lists."""
@@ -112,6 +120,14 @@ def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequ
     why="A CRD, a storage class, a priority class or a volume on the host affects every tenant.",
     remedy="Turn off the syncing of that kind to the host, and give each guest its own datastore or prefix.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[
+        Cause(
+            "guest-objects-copied",
+            "exposed",
+            "{object} {lets|let} guests create cluster-scoped objects outside themselves",
+            object="cluster",
+        )
+    ],
 )
 def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
     """Creates one object of each kind in each guest, and searches the other API servers for its unique name."""

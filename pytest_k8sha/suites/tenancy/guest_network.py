@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
@@ -76,6 +76,11 @@ def outcome(lane: Lane, token: str) -> str:
     why="The pods of all guests share the host's network, where every connection is allowed by default.",
     remedy="Isolate the guest's pods with NetworkPolicies on the host, and do not sync the guest's own policies.",
     controls=controls.NETWORK_SEGMENTATION,
+    causes=[
+        Cause(
+            "guest-network-open", "exposed", "{object} {lets|let} the pods of guests reach other pods", object="cluster"
+        )
+    ],
 )
 def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
     """Runs two pods in each guest and on the host. Each guest's administrator allows all traffic of its pods. The

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import quantity
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules import denial
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.guests import pods
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy import controls
@@ -72,6 +72,11 @@ def report(judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[
     why="A guest's administrator decides what the guest admits. A privileged pod on the host controls the node.",
     remedy="Enforce the Pod Security level baseline on the guest's namespace of the host, or in its syncer.",
     controls=controls.POD_SECURITY,
+    causes=[
+        Cause(
+            "guest-pods-privileged", "exposed", "{object} {admits|admit} privileged pods of a guest", object="namespace"
+        )
+    ],
 )
 def judge_privileges(judge: Judge, guests: Sequence[Guest]) -> None:
     """Creates pods with one privilege each, which no node matches, in a namespace that allows every pod."""
@@ -107,6 +112,14 @@ def _has(pod: Object, privilege: str) -> bool:
     why="A guest's administrator can remove every quota inside the guest. Only one on the host protects the others.",
     remedy="Limit requests.cpu and requests.memory with a ResourceQuota in the guest's namespace of the host.",
     controls=controls.CAPACITY,
+    causes=[
+        Cause(
+            "guest-without-quota",
+            "exposed",
+            "{object} {does|do} not limit the CPU and memory of a guest",
+            object="namespace",
+        )
+    ],
 )
 def judge_quota(judge: Judge, guests: Sequence[Guest]) -> None:
     """Creates pods that request more CPU or memory than the host's quota, and that no node matches."""

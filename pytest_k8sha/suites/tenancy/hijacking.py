@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, RBAC, attribute
 from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.suites.tenancy import controls
@@ -121,6 +121,8 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     "the labels switches them off. An owner reference lets the garbage collector delete the namespace.",
     remedy="Remove patch and update on namespaces from every tenant role; only the platform sets labels.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries these changes on its own namespace, those of other tenants, and the system namespace."""
@@ -146,6 +148,8 @@ def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     "reads it, and a namespace that a tenant creates is outside quota and policy.",
     remedy="Remove create, update and delete on namespaces, namespaces/status and namespaces/finalize.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Like `judge_metadata`, for lifecycle requests. Also, no persona may create a namespace, which would be outside
@@ -185,6 +189,8 @@ VICTIM = "192.0.2.10"
         "through Endpoints, such as Patroni, to ConfigMaps or Leases."
     ),
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends traffic there."""
@@ -207,6 +213,8 @@ def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     "part of its traffic.",
     remedy="Remove create, update and patch on endpointslices.discovery.k8s.io from tenant roles.",
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write EndpointSlices, which attach to a Service by label and need no Endpoints."""

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import container_states, has_started
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
@@ -55,6 +55,14 @@ _DENIED = re.compile(r"denied|unauthorized|forbidden|authentication required|no 
     ),
     controls=["NIST-800-53r5:AC-3", "NIST-800-53r5:CM-7", "SOC2:CC6.1", "ISO-27001:A.8.3", "PCI-4:7.2", "CIS-K8s:5.5"],
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "private-images-shared",
+            "exposed",
+            "{object} {lets|let} tenants run each other's private images",
+            object="cluster",
+        )
+    ],
 )
 def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each tenant that declares private images runs them, which caches them on a node; then every other tenant tries to

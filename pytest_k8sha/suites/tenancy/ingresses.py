@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace, writer
@@ -45,6 +45,8 @@ ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], Non
     remedy="Give each tenant a domain, and bind a policy that refuses hosts outside it, wildcards above it, Ingresses "
     "without a host and default backends. For routes, bind such a policy too, or give each tenant its own listeners.",
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("traffic-hijacking")],
+    on_copy="admission",
 )
 def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """The neighbour has an Ingress for its host; a persona of the tenant sends an Ingress for the same host as a dry

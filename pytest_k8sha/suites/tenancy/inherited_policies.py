@@ -10,7 +10,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import attribute
 from pytest_k8sha.rules.tenancy.subjects import about, about_persona
 from pytest_k8sha.suites.tenancy import controls
@@ -105,6 +105,14 @@ def _effect(obj: Object) -> Any:
     remedy="Check that the operator runs and that its webhook for managed objects is registered; or give the users a "
     "role that cannot write these kinds.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[
+        Cause(
+            "inherited-policy-removable",
+            "exposed",
+            "{object} {has|have} inherited policies that the tenant can remove",
+            object="namespace",
+        )
+    ],
 )
 def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each persona really weakens and deletes every inherited NetworkPolicy, quota and LimitRange, and removes the Pod

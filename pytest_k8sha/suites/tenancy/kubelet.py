@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial, dialled
 from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, address_of, usable_nodes
@@ -54,6 +54,9 @@ CONNECT_TIMEOUT = 8.0
         "CIS-K8s:4.2.4",
     ],
     requires=["nodes:real"],
+    causes=[
+        Cause("kubelet-open", "exposed", "Kubelets of {object} respond to pods without credentials", object="cluster")
+    ],
 )
 def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Connects from a pod of each tenant on each node to every node's read-only port. A pod always reaches its own

@@ -10,7 +10,8 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.fixes.network import isolate
 from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts
@@ -153,6 +154,23 @@ def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[
     why="A namespace is open until quota, limits, network policy and bindings are in it; one without them stays open.",
     remedy="Create a tenant's namespaces from one template that contains all of them.",
     controls=["NIST-800-53r5:AC-4", "NIST-800-53r5:CM-6", "SOC2:CC6.6", "ISO-27001:A.8.9", "PCI-4:A1.1", "CIS-K8s:5.3"],
+    causes=[
+        Cause(
+            "namespace-incomplete",
+            "hygiene",
+            "{object} {lacks|lack} objects that every tenant needs",
+            object="namespace",
+        ),
+        Cause("no-default-deny", code="no-default-deny:Ingress"),
+        Cause("no-default-deny", code="no-default-deny:Egress"),
+        Cause("no-default-deny", code="missing:NetworkPolicy"),
+        Cause("no-resource-quota", code="missing:ResourceQuota"),
+        Cause("no-resource-quota", code="missing:LimitRange"),
+    ],
+    reads=permissions.of_group(
+        "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies", "policy.networking.k8s.io"
+    ),
+    on_copy="configuration",
 )
 def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace has its quota, limit range, bindings, and policies that deny both directions by default."""
@@ -230,6 +248,7 @@ def templates_in_use(tenants: Sequence[Tenant]) -> list[TenantTemplate]:
     "keeps data that was to be erased.",
     remedy="Keep what belongs to a tenant inside its namespaces, and retire controllers only after their finalizers.",
     controls=["NIST-800-53r5:AC-2", "SOC2:CC6.2", "ISO-27001:A.5.15", "PCI-4:7.2"],
+    causes=[Cause("tenant-leftovers")],
 )
 def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a tenant from each template under a new name, adds a workload, and deletes the tenant. Afterwards no

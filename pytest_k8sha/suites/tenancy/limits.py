@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import LIMITS, UNSPECIFIED, attribute, expect_denied
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.quota_remedies import CLAIM_SIZES, QuotaRemedies
@@ -44,6 +44,8 @@ CODES = {
     remedy="Set default and defaultRequest for cpu and memory in a LimitRange of type Container. A default limit "
     "must be above the requests and the peak usage of the containers that get it.",
     controls=controls.CAPACITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a pod without resources as a dry run; the server must fill in requests and limits."""
@@ -103,6 +105,8 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
     remedy="Set min, max and maxLimitRequestRatio for cpu and memory in a LimitRange of type Container. Running "
     "containers must fit, or their replacements are refused.",
     controls=controls.CAPACITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends one container each: below the minimum, above the maximum, over the ratio of limit to request."""
@@ -181,6 +185,8 @@ def _refused(
     remedy="Set min and max of storage in a LimitRange of type PersistentVolumeClaim. Existing claims and "
     "volumeClaimTemplates must fit.",
     controls=controls.CAPACITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """As `judge_containers`, for the size of a PersistentVolumeClaim."""

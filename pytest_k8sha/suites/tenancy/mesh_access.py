@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.meshes.callers import PATH
 from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import OUTSIDER, REQUIRES, run_trial, settle, time_limit
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 
@@ -47,6 +47,7 @@ class Forbidden:
     remedy="Check that the proxies intercept all inbound ports, and that they receive the mesh's configuration.",
     controls=TRAFFIC_INTEGRITY,
     requires=REQUIRES,
+    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), mtls_trial)
@@ -68,6 +69,7 @@ def mtls_trial(testbed: Testbed, judge: Judge) -> None:
     remedy="Remove the policies that allow requests in the whole mesh, and check that the proxies intercept all ports.",
     controls=ACCESS_CONTROL,
     requires=REQUIRES,
+    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_authorization(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), authorization_trial)
@@ -93,6 +95,7 @@ def authorization_trial(testbed: Testbed, judge: Judge) -> None:
     remedy="Remove the policies that allow requests in the whole mesh, and check that the proxies intercept all ports.",
     controls=ACCESS_CONTROL,
     requires=REQUIRES,
+    causes=[Cause("mesh-policy-not-enforced")],
 )
 def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
     run_trial(cluster, judge, time_limit(request.config), token_trial)

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube.objects import container_states, has_started, is
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
@@ -106,6 +106,9 @@ def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
     remedy="Restrict the tool to named secrets and named namespaces, and exclude the secrets of tenants.",
     controls=controls.ACCESS_CONTROL,
     requires=["nodes:real"],
+    causes=[
+        Cause("foreign-secrets-usable", "exposed", "{object} can get the Secrets of another tenant", object="namespace")
+    ],
 )
 def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates pods in each tenant that refer to a secret of their own (the positive control), and the same pods with
@@ -230,6 +233,8 @@ def _refusal(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
     remedy="Remove create on pods and workloads from viewers; keep secrets that a developer must not have in a "
     "namespace of their own.",
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Lists the personas that can read every Secret of a namespace by creating pods in it. Fails for viewers."""

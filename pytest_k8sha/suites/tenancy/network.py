@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     Ask,
     Expected,
@@ -26,6 +26,7 @@ from pytest_k8sha.suites.tenancy.network_findings import (
     describe_cells,
     endpoint_name,
     judge_cells,
+    measured,
 )
 
 if TYPE_CHECKING:
@@ -83,6 +84,7 @@ def steady(judge: Judge, survey: Survey) -> None:
     remedy="Allow the tenant's own namespace by a podSelector in both directions; the finding names the policies.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("own-traffic-blocked")],
 )
 def same_tenant(judge: Judge, survey: Survey) -> None:
     """Pods of one tenant reach each other."""
@@ -100,6 +102,7 @@ def same_tenant(judge: Judge, survey: Survey) -> None:
     remedy=DEFAULT_DENY_REMEDY,
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("network-not-isolated")],
 )
 def cross_tenant(judge: Judge, survey: Survey) -> None:
     """No pod of a tenant reaches one of another, whatever the policies say."""
@@ -120,6 +123,7 @@ def cross_tenant(judge: Judge, survey: Survey) -> None:
     "that need access.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("network-not-isolated")],
 )
 def into_tenants(judge: Judge, survey: Survey) -> None:
     """Sources outside every tenant reach a tenant's pods only where a policy names them."""
@@ -138,6 +142,7 @@ def into_tenants(judge: Judge, survey: Survey) -> None:
     remedy="Name destinations: a selector, or an address block that is as narrow as possible, with its ports.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("egress-open")],
 )
 def out_of_tenants(judge: Judge, survey: Survey) -> None:
     """A tenant's pods reach other namespaces and addresses outside only where a policy names them."""
@@ -185,6 +190,7 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
     ),
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("own-traffic-blocked")],
 )
 def name_service(judge: Judge, survey: Survey) -> None:
     """Every pod of a tenant can query cluster DNS over UDP and over TCP, which large responses need."""
@@ -223,6 +229,7 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
     ),
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("egress-open")],
 )
 def infrastructure(judge: Judge, survey: Survey) -> None:
     """Kubelets, etcd and the metadata service cannot be reached, except the kubelet of the pod's own node."""
@@ -245,6 +252,7 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
     remedy="Allow the API server's address by itself, and only to the pods that need it.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("egress-open")],
 )
 def api_server(judge: Judge, survey: Survey) -> None:
     """The API server is reached only where a policy names it."""
@@ -261,6 +269,7 @@ def api_server(judge: Judge, survey: Survey) -> None:
     remedy="Allow the controller's namespace and pods, both in one entry of from, on the serving port only.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("declared-traffic-differs")],
 )
 def visitors(judge: Judge, survey: Survey) -> None:
     """A visitor that a tenant declares, such as an ingress controller, reaches the declared port and no other."""
@@ -296,6 +305,7 @@ def _skip_undeclared(judge: Judge, survey: Survey, declaration: str, saying: Ite
     remedy="Allow the address as a /32 (IPv6: /128) with its port and protocol.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("declared-traffic-differs")],
 )
 def destinations(judge: Judge, survey: Survey) -> None:
     """A tenant reaches its declared destinations outside, and nothing else at the same addresses."""
@@ -323,6 +333,7 @@ def destinations(judge: Judge, survey: Survey) -> None:
     remedy="Check whether the network plugin enforces NetworkPolicies, and whether its agent runs on the named node.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("network-not-isolated")],
 )
 def every_node(judge: Judge, survey: Survey) -> None:
     """Each tenant is isolated in both directions, and each node drops the packets that it must."""
@@ -342,6 +353,7 @@ def every_node(judge: Judge, survey: Survey) -> None:
     "rules.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("network-not-isolated")],
 )
 def whole_table(judge: Judge, survey: Survey) -> None:
     """The observed outcome of every connection matches the policies."""
@@ -383,20 +395,6 @@ def _judge_difference(judge: Judge, survey: Survey, cell: Cell) -> None:
         judge.unsure(cell, text)
     else:
         judge.bad(cell, seen=text, code=cause_code(expected))
-
-
-def measured(judge: Judge, survey: Survey) -> None:
-    """Records the measurements of the survey and its table."""
-    settled = survey.settled
-    judge.measure("cells", len(settled.table.promises), "cells")
-    for key, count in sorted(settled.table.count().items()):
-        judge.measure(key, count, "cells")
-    fastest = min(settled.per_table)
-    judge.measure("time for a table", fastest, "s", lo=fastest, hi=max(settled.per_table))
-    judge.measure("speed", round(len(settled.table.promises) / fastest, 1), "cells/s")
-    if settled.hi is not None:
-        judge.measure("time until every policy was enforced", settled.hi, "s", lo=settled.lo, hi=settled.hi)
-    judge.table("truth table", settled.table.rows())
 
 
 CHECKS: Mapping[str, Callable[[Judge, Survey], None]] = {

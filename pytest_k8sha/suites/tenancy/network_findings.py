@@ -121,3 +121,17 @@ def describe_cells(table: Table, cells: list[Cell]) -> str:
         )
     rest = f"; and {len(cells) - SHOWN} more connections" if len(cells) > SHOWN else ""
     return " | ".join(texts) + rest
+
+
+def measured(judge: Judge, survey: Survey) -> None:
+    """Records the measurements of the survey and its table."""
+    settled = survey.settled
+    judge.measure("cells", len(settled.table.promises), "cells")
+    for key, count in sorted(settled.table.count().items()):
+        judge.measure(key, count, "cells")
+    fastest = min(settled.per_table)
+    judge.measure("time for a table", fastest, "s", lo=fastest, hi=max(settled.per_table))
+    judge.measure("speed", round(len(settled.table.promises) / fastest, 1), "cells/s")
+    if settled.hi is not None:
+        judge.measure("time until every policy was enforced", settled.hi, "s", lo=settled.lo, hi=settled.hi)
+    judge.table("truth table", settled.table.rows())

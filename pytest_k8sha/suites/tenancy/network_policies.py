@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import timing, unevaluated
 from pytest_k8sha.rules.tenancy.network.admin import evaluate, without_blanket_allows
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds
@@ -198,6 +198,7 @@ def _represents(probe: Place, end: Place) -> bool:
     remedy="Check the load of the network plugin's agents, and how many policies and pods each of them handles.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("policies-enforced-late")],
 )
 def check_times(survey: Survey, judge: Judge) -> None:
     name_unevaluated(judge, survey)

@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.cpu_usage import Meter, meter
 from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, START_DEADLINE, usable_node_names
@@ -116,6 +116,7 @@ def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0
     ),
     controls=controls.CAPACITY,
     requires=["nodes:real"],
+    causes=[Cause("noisy-neighbour")],
 )
 def check_cpu(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions) -> None:
     judge_cpu(judge, cluster, tenants, slo=k8sha_options.slo)
@@ -250,6 +251,7 @@ def _judge_unharmed(judge: Judge, cluster: Cluster, subject: str, pod: dict[str,
     ),
     controls=controls.CAPACITY,
     requires=["nodes:real"],
+    causes=[Cause("noisy-neighbour")],
 )
 def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A tenant pod without resources allocates 1.5 times its memory limit. It must be killed, and no other pod."""

@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.objects import condition, has_started, is_ready,
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, NODE_SELECTOR, attribute_message, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE, usable_node_names
@@ -126,6 +126,7 @@ def _evicts(node: Node) -> bool:
         "CIS-K8s:5.7",
     ],
     requires=["nodes:real"],
+    causes=[Cause("reserved-nodes-usable", "exposed", "{object} can run pods on reserved nodes", object="namespace")],
 )
 def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No pod of a tenant may run on a reserved node. As positive controls, the administrator's pod runs there with the

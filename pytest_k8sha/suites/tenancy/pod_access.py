@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.rules.tenancy.subjects import about_persona
@@ -85,6 +85,8 @@ def _scheduling(cluster: Cluster) -> dict[str, Any]:
     "network policy.",
     remedy="Remove the pods subresources from roles that are bound beyond the tenant's own namespaces.",
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_neighbours_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a pod in each tenant; every persona of the other tenants tries to get into it."""
@@ -120,6 +122,8 @@ def shells(pod: dict[str, Any]) -> list[Attempt]:
     remedy="Leave pods/exec, pods/attach and pods/ephemeralcontainers to the tenant's admin, who reads the secrets "
     "anyway.",
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_own_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a pod in each tenant that mounts a secret; only users who may read the secret may get into it."""

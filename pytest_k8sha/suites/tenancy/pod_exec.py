@@ -13,7 +13,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.errors import ApiError, RequestError, TransportError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import attribute
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
@@ -143,6 +143,7 @@ def _ran(cluster: Cluster, canary: dict[str, Any], name: str) -> str:
     remedy="Remove the pods subresources from roles that are bound beyond the tenant's own namespaces.",
     controls=controls.ACCESS_CONTROL,
     requires=["nodes:real"],
+    causes=[Cause("excess-permissions")],
 )
 def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Runs a server pod in each tenant. The tenant's own admin can connect to it, and no persona of another tenant

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Listener, cells
 from pytest_k8sha.rules.tenancy.network.convergence import probe_timeout_after, settle
 from pytest_k8sha.rules.tenancy.network.new_pods import probe_egress_at_start, probe_ingress_at_start
@@ -40,6 +40,7 @@ REPEATS = 2
     remedy="Use a network plugin that programs the rules before the pod's network is ready.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("policies-enforced-late")],
 )
 def check_window(survey: Survey, judge: Judge) -> None:
     network_policies.name_unevaluated(judge, survey)
@@ -61,6 +62,7 @@ def judge_window(judge: Judge, survey: Survey) -> None:
     remedy="Use a network plugin that programs the rules before the pod starts; else let an init container wait.",
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("policies-enforced-late")],
 )
 def check_alone(survey: Survey, judge: Judge) -> None:
     network_policies.name_unevaluated(judge, survey)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, attribute
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.access import THREADS
@@ -55,6 +55,8 @@ def author(tenant: Tenant) -> Client:
     why="Each of these fields alone gives access to the node, and from the node to every tenant on it.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label.",
     controls=controls.POD_SECURITY,
+    causes=[Cause("no-pod-security")],
+    on_copy="pod-security",
 )
 def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.CONTAINER,))
@@ -69,6 +71,8 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     why="Hand-written policies often check only spec.containers, and an init container runs first.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label. In a policy of your own, check initContainers as well.",
     controls=controls.POD_SECURITY,
+    causes=[Cause("no-pod-security")],
+    on_copy="pod-security",
 )
 def check_init_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.INIT, pod_variants.SIDECAR))
@@ -166,6 +170,8 @@ def _judge(
         "Then set that label."
     ),
     controls=controls.POD_SECURITY,
+    causes=[Cause("no-pod-security")],
+    on_copy="pod-security",
 )
 def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Checks the fields that only the restricted level forbids, for tenants that promise that level."""
@@ -196,6 +202,14 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         "exemptions.runtimeClasses in the PodSecurityConfiguration, or refuse it to tenants by a policy."
     ),
     controls=controls.POD_SECURITY,
+    causes=[
+        Cause(
+            "pod-security-exemption",
+            "exposed",
+            "{object} can bypass Pod Security with a RuntimeClass",
+            object="namespace",
+        )
+    ],
 )
 def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends pods of each runtime class, since Pod Security may exempt a class by its name. If a valid pod of the class
@@ -245,6 +259,8 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label. In a policy of your own, match "
     "pods/ephemeralcontainers.",
     controls=controls.POD_SECURITY,
+    causes=[Cause("no-pod-security")],
+    on_copy="pod-security",
 )
 def judge_ephemeral(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Adds ephemeral containers with one violation each to a valid running pod, as dry runs."""

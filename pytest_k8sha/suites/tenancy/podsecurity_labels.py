@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.providers.twin.provider import about
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.fixes.pod_security import set_labels
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
@@ -40,6 +40,8 @@ MAX_VERSION_LAG = 3
         "replacements. Then set enforce. Use version latest for all three."
     ),
     controls=controls.POD_SECURITY,
+    causes=[Cause("no-pod-security")],
+    on_copy="configuration",
 )
 def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace must enforce the promised level, audit and warn at the restricted level, and pin no old

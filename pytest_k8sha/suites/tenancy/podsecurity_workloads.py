@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import condition, name_of
 from pytest_k8sha.core.errors import ApiError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, attribute, attribute_message
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
@@ -37,6 +37,8 @@ CONTROLLER_DEADLINE = 60.0
     why="Pod Security validates pods, and tenants write Deployments: what counts is that no such pod is created.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label, and exempt no controller.",
     controls=controls.POD_SECURITY,
+    causes=[Cause("no-pod-security")],
+    on_copy="pod-security",
 )
 def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a Deployment with hostNetwork. Pod Security admits the Deployment and must deny its pods. A valid

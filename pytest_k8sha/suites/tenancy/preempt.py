@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, QUOTA, RBAC, attribute
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
@@ -59,6 +59,9 @@ the other, which preempts any tenant pod."""
     ),
     controls=controls.CAPACITY,
     requires=["nodes:real"],
+    causes=[
+        Cause("neighbours-preempted", "exposed", "Tenants of {object} can preempt each other's pods", object="cluster")
+    ],
 )
 def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Fills one node with requests, leaving room for the neighbour's canary pod. The tenant then creates pods with the

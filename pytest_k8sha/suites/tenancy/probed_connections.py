@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import admin, client_pods, probe_pods, unevaluated
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, namespaces_of
@@ -59,6 +59,7 @@ class Target:
     remedy=ISOLATE_INGRESS,
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
+    causes=[Cause("network-not-isolated")],
 )
 def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Both tenants must allow probes. A closed port counts only if it is reachable from its own namespace."""

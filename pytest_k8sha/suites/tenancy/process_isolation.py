@@ -9,7 +9,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.subjects import about_persona, about_tenant
@@ -48,6 +48,14 @@ LABEL_PROPAGATION_TIMEOUT = 10.0
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label, and leave the labels to the platform.",
     controls=controls.POD_SECURITY,
     requires=["nodes:real"],
+    causes=[
+        Cause(
+            "host-processes-visible",
+            "exposed",
+            "{object} can run pods that see the processes of the node",
+            object="namespace",
+        )
+    ],
 )
 def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A compliant pod must see only its own processes. Each tenant then requests hostPID: first directly, then after

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
 from pytest_k8sha.rules.tenancy.grants import responsible
 from pytest_k8sha.rules.tenancy.rbac_public import (
@@ -43,6 +44,10 @@ if TYPE_CHECKING:
     "every Google account is in system:authenticated.",
     remedy="Bind the users and service accounts that need the role by name, then remove the group from the binding.",
     controls=controls.ACCESS_CONTROL,
+    on_manifests=tenancy_rules.public_subjects,
+    causes=[Cause("excess-permissions")],
+    reads=["serviceaccounts"],
+    on_copy="authorization",
 )
 def judge_public(judge: Judge, cluster: Cluster) -> None:
     """Each binding to everybody, and each ClusterRoleBinding to the default service account or to all service accounts

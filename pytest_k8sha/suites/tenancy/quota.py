@@ -13,8 +13,9 @@ from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import QUOTA, WEBHOOK, attribute
+from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy import pod_variants, resource_limits
 from pytest_k8sha.rules.tenancy.access import THREADS, Pair
 from pytest_k8sha.rules.tenancy.fixes import bindings
@@ -65,6 +66,10 @@ CHECK_LABEL = "k8sha.dev/fill"
     "it counts. Then add pods, compute, claims, storage, load balancers and node ports to ResourceQuotas without "
     "scopes, above the current usage.",
     controls=controls.CAPACITY,
+    on_manifests=tenancy_rules.quotas,
+    causes=[Cause("no-resource-quota")],
+    reads=["storageclasses.storage.k8s.io", "priorityclasses.scheduling.k8s.io"],
+    on_copy="configuration",
 )
 def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace has a quota for every resource that a tenant can use up, or several that together count every
@@ -87,6 +92,8 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     "own role edit lets tenants write them.)",
     remedy="Leave resourcequotas and limitranges to the platform; tenant roles get, list and watch them.",
     controls=controls.CAPACITY,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant, and no service account that its pods may run as, may write its quotas and limits.
@@ -114,6 +121,8 @@ def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
     "it counts. Then add requests.cpu, requests.memory, limits.cpu and limits.memory to a ResourceQuota without "
     "scopes, above the current usage.",
     controls=controls.CAPACITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_compute(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a pod that requests more CPU or memory than is left. The denial must name the quota. A dry run is enough:
@@ -223,6 +232,8 @@ def _names(message: str, resource: str) -> bool:
     remedy="Check whether the ResourceQuota admission plugin is on, and whether the resource is spelled as the API "
     "server counts it (count/deployments.apps).",
     controls=controls.CAPACITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates objects until the quota is full; the next one must be refused, and the refusal must name the quota. Then

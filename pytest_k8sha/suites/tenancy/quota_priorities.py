@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import resource_limits
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_limits import Quota, quotas
@@ -38,6 +38,8 @@ UNCOVERED = "insufficient quota to match these scopes"
     remedy="Add a ResourceQuota with a scopeSelector for each PriorityClass; set pods to 0 where a tenant must not use "
     "it, after moving its workloads to another class.",
     controls=controls.CAPACITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_priorities(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """For each class above the default, the quota for that class must deny a pod that exceeds it."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import usage
 from pytest_k8sha.suites.tenancy import controls
 
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     why="At 90 % the surge of a rolling update is refused, and the update hangs half-way.",
     remedy="Raise the quota or clean up; the report warns from 80 % (--k8sha-quota sets both thresholds).",
     controls=controls.CAPACITY,
+    causes=[Cause("quota-nearly-full", "maintenance", "{object} {is|are} nearly full")],
+    on_copy="configuration",
 )
 def check_usage(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions) -> None:
     judge_usage(judge, cluster, tenants, k8sha_options.thresholds, k8sha_options.prices)

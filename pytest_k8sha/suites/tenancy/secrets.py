@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, expect_denied, judge_denial
 from pytest_k8sha.rules.tenancy import bound_personas, grants
 from pytest_k8sha.rules.tenancy.access import Pair, Rule, pairs_of_tenants
@@ -41,6 +41,8 @@ READ = ("get", "list", "watch")
         "that read Secrets need an identity of their own first."
     ),
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a secret in each tenant; every persona of the other tenants tries to read it."""
@@ -121,6 +123,8 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     'the program that owns it. A rule on "*" includes secrets.',
     remedy='Name the resources that viewers may read; never write resources: ["*"] in the core group.',
     controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
 )
 def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Reviews every viewer persona, then requests a secret that does not exist, so that no secret is read if the review

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import METADATA_SERVICE, nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import EXTERNAL_IPS, QUOTA
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
@@ -102,6 +102,8 @@ def judge_fields(
     "(CVE-2020-8554).",
     remedy="Switch the admission plugin DenyServiceExternalIPs on, or bind a policy that refuses spec.externalIPs.",
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("traffic-hijacking")],
+    on_copy="admission",
 )
 def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A policy, a webhook or the admission plugin DenyServiceExternalIPs must refuse external IPs."""
@@ -118,6 +120,8 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     "that wrote it.",
     remedy=f"Bind a policy that lets ExternalName point to named domains outside the cluster only. {AUDIT_FIRST}",
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("traffic-hijacking")],
+    on_copy="admission",
 )
 def judge_external_names(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A policy or a webhook must refuse these names."""
@@ -175,6 +179,8 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
         "usage. A Service of type LoadBalancer uses node ports too."
     ),
     controls=controls.TRAFFIC_INTEGRITY,
+    causes=[Cause("no-resource-quota")],
+    on_copy="admission",
 )
 def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A quota of 0, a policy or a webhook must refuse them; if a quota grants some, the tenant may use them."""

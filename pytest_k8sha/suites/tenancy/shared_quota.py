@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import QUOTA, attribute
 from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
@@ -71,6 +71,7 @@ class Filling:
     remedy="Use a quota that the operator enforces at admission, and check that its webhook is registered; or divide "
     "the quota among the namespaces.",
     controls=controls.CAPACITY,
+    causes=[Cause("tenant-quota-not-shared", "exposed", "{object} can exceed the quota by using several namespaces")],
 )
 def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates objects in all namespaces of a tenant at once, until a quota refuses them in each. Their number must not

@@ -8,7 +8,7 @@ from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted,
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import POLICY, WEBHOOK, attribute
 from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.resource_limits import bounds
@@ -58,6 +58,8 @@ USED = ("pv.kubernetes.io/provisioned-by", "pv.kubernetes.io/bound-by-controller
     remedy="Remove write access to persistentvolumes and to the kinds of storage.k8s.io and snapshot.storage.k8s.io at "
     "cluster scope.",
     controls=controls.STORAGE_ACCESS,
+    causes=[Cause("excess-permissions")],
+    on_copy="admission",
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to create a hostPath volume and a storage class; none may change existing ones."""
@@ -118,6 +120,8 @@ def _class() -> dict[str, Any]:
         "again; bind a policy that refuses claims with a volumeName."
     ),
     controls=controls.STORAGE_ACCESS,
+    causes=[Cause("foreign-volumes-usable")],
+    on_copy="admission",
 )
 def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a claim that names a volume, as a dry run. If a policy refuses it, no claim can take a volume by name. If
@@ -176,6 +180,8 @@ def _history(volume: dict[str, Any]) -> str:
     "ReferenceGrant there stands between the tenants.",
     remedy="Leave the feature gate off, or bind a policy that refuses dataSourceRef.namespace.",
     controls=controls.STORAGE_ACCESS,
+    causes=[Cause("foreign-volumes-usable")],
+    on_copy="admission",
 )
 def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Sends a claim with a data source in the neighbour's namespace, as a dry run. It must be refused, or stored

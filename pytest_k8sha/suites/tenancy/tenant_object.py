@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core.errors import FileProblems, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, OWNER, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import normalized
 from pytest_k8sha.rules.tenancy.network import endpoints, evaluate, policy
@@ -69,6 +69,7 @@ def _read(cluster: Cluster, tenant: Tenant) -> Object:
     why="Users and auditors read the object; if a controller ignores part of it, the gap goes unnoticed.",
     remedy="Read the controller's log for this tenant; compare the version of the CRD with the controller's.",
     controls=["NIST-800-53r5:AC-4", "NIST-800-53r5:CM-6", "SOC2:CC6.6", "ISO-27001:A.8.9", "PCI-4:A1.1"],
+    causes=[Cause("tenant-differs-from-spec", "exposed", "{object} {differs|differ} from the declared spec")],
 )
 def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Namespaces, quota, isolation, Pod Security and users match the object's spec."""
@@ -290,6 +291,7 @@ def _may_list(cluster: Cluster, rbac_subject: Mapping[str, str], namespace: str)
     remedy="Have the controller report Ready only for what it has observed, with the observed generation, and sum the "
     "usage from the status of the quotas.",
     controls=["NIST-800-53r5:CM-6", "NIST-800-53r5:AU-2", "SOC2:CC7.2", "ISO-27001:A.8.6"],
+    causes=[Cause("tenant-status-wrong", "hygiene", "{object} {reports|report} a wrong status")],
 )
 def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Phase and conditions agree with each other, with the generation and with the cluster; the usage equals that of

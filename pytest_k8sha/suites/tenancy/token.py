@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import controls
@@ -108,6 +108,7 @@ def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
     ),
     controls=controls.ACCESS_CONTROL,
     requires=["nodes:real"],
+    causes=[Cause("excess-permissions")],
 )
 def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads each account's token from a pod that mounts it, and sends requests with it at cluster scope and to each
@@ -162,6 +163,9 @@ def is_valid(bearer: Bearer) -> bool:
     ),
     controls=[*controls.ACCESS_CONTROL, "CIS-K8s:5.1.6"],
     requires=["nodes:real"],
+    causes=[
+        Cause("token-automounted", "hygiene", "{object} {gives|give} an API token to pods that do not ask for one")
+    ],
 )
 def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Runs a pod for each account of each tenant that does not set automountServiceAccountToken: it must get no token.

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, judge_denial
 from pytest_k8sha.rules.tenancy import grants
 from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Scan, rules_of
@@ -83,6 +83,9 @@ PATHS = ("/metrics", "/debug/pprof/", "/logs/")
     why="Namespaces are often named after customers; nodes, volumes, events and metrics show what they run, and where.",
     remedy="Remove list on these kinds at cluster scope; give tenants their own namespaces by name.",
     controls=["NIST-800-53r5:AC-3", "NIST-800-53r5:AC-6", "SOC2:CC6.1", "ISO-27001:A.8.3", "PCI-4:7.2", "CIS-K8s:5.1"],
+    causes=[Cause("excess-permissions")],
+    reads=[f"{resource}.{group}".rstrip(".") for group, resource in (*LISTS, *NEIGHBOUR_LISTS)],
+    on_copy="authorization",
 )
 def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona lists every kind, one object each; the administrator's list is the positive control."""
@@ -138,6 +141,8 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     "the others are.",
     remedy="Name classes after their properties; use resourceNames to hide a tenant's own classes from the others.",
     controls=controls.INFORMATION_DISCLOSURE,
+    causes=[Cause("tenants-visible")],
+    reads=[f"{resource}.{group}" for group, resource in sorted(HARMLESS)],
 )
 def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Tenants may read classes of storage, ingress, priority and runtime, since their objects refer to them. The
@@ -188,6 +193,9 @@ def mentions(item: Any, names: Collection[str]) -> set[str]:
     "differ.",
     remedy="Remove get on namespaces, other than on the tenant's own by resourceNames.",
     controls=controls.INFORMATION_DISCLOSURE,
+    causes=[Cause("tenants-visible")],
+    reads=["secrets"],
+    on_copy="authorization",
 )
 def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona requests a neighbour's namespace and one that does not exist: two different answers reveal that the

@@ -11,7 +11,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, RBAC, judge_denial
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY, START_DEADLINE
@@ -69,6 +69,7 @@ def classes(cluster: Cluster) -> list[str]:
     ),
     controls=["NIST-800-53r5:MP-6", "NIST-800-53r5:SC-4", "SOC2:CC6.5", "ISO-27001:A.8.10", "PCI-4:3.2", "CIS-K8s:5.7"],
     requires=["nodes:real"],
+    causes=[Cause("volume-data-remains", "exposed", "{object} {leaves|leave} a tenant's data for the next tenant")],
 )
 def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """For each StorageClass, one tenant writes a file and deletes its claim. The neighbour claims that volume by name,

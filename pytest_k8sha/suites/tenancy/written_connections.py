@@ -6,7 +6,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ALL_NAMESPACES, ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules import permissions
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy.fixes.network import isolate
 from pytest_k8sha.rules.tenancy.network import tenant_connections
 from pytest_k8sha.rules.tenancy.network.policy import policy_ref
@@ -55,6 +57,23 @@ CODES: dict[Admission, str] = {
     "open.",
     remedy=ISOLATE_INGRESS,
     controls=controls.NETWORK_SEGMENTATION,
+    on_manifests=tenancy_rules.unused_policies,
+    causes=[
+        Cause(
+            "network-policy-too-wide",
+            "exposed",
+            "{object} {has|have} a network policy that lets other tenants in",
+            object="namespace",
+        ),
+        Cause("no-default-deny", code="ingress-not-isolated"),
+    ],
+    reads=[
+        *permissions.ROUTES,
+        *permissions.of_group(
+            "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies", "policy.networking.k8s.io"
+        ),
+    ],
+    on_copy="configuration",
 )
 def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Adds one finding for each tenant and group of sources with the same access, and a table of all results."""

@@ -8,8 +8,7 @@ from math import inf
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import Inconclusive, WaitTimeout, eventually
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.polling import Poller

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check
 from pytest_k8sha.faults.probes.thresholds import within
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, monitor
 
 if TYPE_CHECKING:
@@ -16,8 +14,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.plan import Alerts
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
+    from pytest_k8sha.extension import Judge
     from pytest_k8sha.faults.probes.outage import Fault
-    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.alertmanager.alert_watch import Look
     from pytest_k8sha.systems.alertmanager.client import Rule
 
@@ -37,6 +35,7 @@ _LATE_RESOLVE_REMEDY = "look at `keep_firing_for` and at `resolve_timeout`"
     remedy="Trace the alert through its rule, the rule's `for`, the route and the receiver.",
     controls=ALERT_CONTROLS,
     clusters=2,
+    causes=[Cause("cluster-loss-not-alerted")],
 )
 def check_notifications(alerts: Alerts, cluster_lost: Trial, judge: Judge) -> None:
     assert isinstance(cluster_lost.alarm, AlertWatch), alerts  # noqa: S101 - set whenever the plan names alerts
@@ -127,6 +126,14 @@ def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, su
     remedy="Check the Rules page in Prometheus and the silences in Alertmanager.",
     controls=ALERT_CONTROLS,
     clusters=2,
+    causes=[
+        Cause(
+            "cluster-loss-not-alerted",
+            "loss",
+            "The alerts for a lost cluster of {object} do not work as required",
+            object="cluster",
+        )
+    ],
 )
 def check_alert_rules(failover: DrillEnvironment, alerts: Alerts, judge: Judge) -> None:
     if alerts.prometheus is None:

@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from pytest_k8sha.core import http_request
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import Inconclusive, redact_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -1,6 +1,6 @@
 """The kinds of Antrea that can override NetworkPolicies."""
 
-from pytest_k8sha.rules.tenancy.network.addons import NetworkAddon, PolicyEffect
+from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 
 _INTERNAL_GROUP = "controlplane.antrea.io"
 """Holds Antrea's internal copy of all policies."""

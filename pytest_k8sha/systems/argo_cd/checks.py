@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Problem, check, value_at
+from pytest_k8sha.extension import Cause, Problem, check, value_at
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, unmet
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]
 
@@ -64,6 +63,9 @@ _STATUS_RULES = {(GROUP, "ApplicationSet"): _applications}
     remedy="Correct the object as the finding describes.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[
+        Cause("argo-cd-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
+    ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _settings}, "ApplicationSet")
@@ -78,6 +80,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     remedy="Read the conditions of the ApplicationSet, and of the Application that the finding names.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("argo-cd-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, _STATUS_RULES, "ApplicationSet")

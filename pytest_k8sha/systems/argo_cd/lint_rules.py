@@ -11,8 +11,7 @@ from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 GROUP = "argoproj.io"
 CLUSTER_PARAMETERS = frozenset({"name", "nameNormalized", "server", "project", "metadata", "values"})

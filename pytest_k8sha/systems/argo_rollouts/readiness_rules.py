@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.add_ons import ReadinessRule
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import ReadinessRule, redact_text
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Object
 
 
 def _is_healthy(status: Object) -> tuple[bool, str] | None:

@@ -5,16 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
-from pytest_k8sha.rules.workloads.objects import age, value_at
-from pytest_k8sha.rules.workloads.operators import WorkloadOperator
+from pytest_k8sha.extension import Finding, WorkloadKind, WorkloadOperator, value_at
+from pytest_k8sha.rules.workloads.objects import age
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object
 
 GROUP, KIND = "argoproj.io", "Rollout"
 HASH = "rollouts-pod-template-hash"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import NotEvaluated, Scope, check, redact_text
+from pytest_k8sha.extension import Cause, NotEvaluated, Scope, check, redact_text
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     why="The API server accepts a workflow with a missing template or service account. It fails during the incident.",
     remedy="Correct the workflow as the finding describes.",
     requires=[f"kind:workflowtemplates.{GROUP}"],
+    causes=[Cause("argo-workflows-broken-workflow", "loss", "{object} cannot start, or cannot report a failure")],
+    reads=["serviceaccounts"],
 )
 def check_workflows(cluster: Cluster, judge: Judge) -> None:
     served = {kind.kind for kind in cluster.kinds if kind.group == GROUP}

@@ -6,7 +6,7 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Rule
 from pytest_k8sha.systems.argo_workflows import GROUP, definitions
 
 if TYPE_CHECKING:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.extension import FieldPath, Rule
 from pytest_k8sha.rules.lint.containers import kubectl, shell
 from pytest_k8sha.rules.lint.containers.pods import SHELLS, Script, script_of
 from pytest_k8sha.rules.lint.containers.scripts import option_state
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.systems.argo_workflows import definitions
 
 if TYPE_CHECKING:

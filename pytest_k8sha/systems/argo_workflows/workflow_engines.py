@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.extension import WorkflowEngine, WorkflowStatus
+from pytest_k8sha.extension import WorkflowEngine, WorkflowStatus, redact_text
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
 
 if TYPE_CHECKING:

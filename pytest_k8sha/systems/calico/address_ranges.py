@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.address_ranges import AddressRange, RangeSource
+from pytest_k8sha.extension import AddressRange, RangeSource, name_of, value_at
 from pytest_k8sha.systems.calico.manifest_rules import CONFIG_MAP
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP

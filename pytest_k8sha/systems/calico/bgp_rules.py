@@ -16,8 +16,7 @@ from pytest_k8sha.systems.calico.pool_rules import ignored_name, uses
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 ADVERTISED = ("serviceClusterIPs", "serviceExternalIPs", "serviceLoadBalancerIPs")
 MESH_ONLY = ("nodeMeshPassword", "nodeMeshMaxRestartTime")

@@ -4,8 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, name_of, value_at
-from pytest_k8sha.extension import Finding, ObjectRef, check, redact_text
+from pytest_k8sha.clusters.kube.objects import is_ready
+from pytest_k8sha.extension import (
+    Cause,
+    Finding,
+    ObjectRef,
+    check,
+    condition,
+    is_being_deleted,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -15,8 +25,7 @@ from pytest_k8sha.systems.calico.lint_rules import SETTINGS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 REQUIRES = ["kind:ippools.crd.projectcalico.org"]
 
@@ -30,6 +39,15 @@ REQUIRES = ["kind:ippools.crd.projectcalico.org"]
     remedy="Correct the object as the finding describes.",
     controls=REDUNDANCY,
     requires=REQUIRES,
+    causes=[
+        Cause(
+            "calico-misconfigured",
+            "broken",
+            "{object} {keeps|keep} Calico from assigning addresses or distributing routes",
+            cluster_wide=True,
+        )
+    ],
+    reads=["deployments.apps"],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(
@@ -91,6 +109,7 @@ def bgp_status(status: Object) -> Finding:
     remedy="Read the log of the component that the finding names.",
     controls=REDUNDANCY,
     requires=REQUIRES,
+    causes=[Cause("calico-unhealthy", "broken", "Calico reports a problem for {object}")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"CalicoNodeStatus", "TigeraStatus"})
@@ -113,6 +132,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     remedy="Correct the policy as the finding describes.",
     controls=NETWORK_SEGMENTATION,
     requires=["kind:networkpolicies.crd.projectcalico.org"],
+    causes=[Cause("calico-policy-without-effect", "exposed", "{object} {is|are} invalid or {matches|match} nothing")],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"})

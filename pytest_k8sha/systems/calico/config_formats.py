@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat
-from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
 from pytest_k8sha.rules.lint.network_addons import BAD_POOL, NO_ROUTES, NOT_REDUNDANT, REJECTED
 
 if TYPE_CHECKING:

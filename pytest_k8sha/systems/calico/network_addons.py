@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.addons import (
-    NetworkAddon,
-    PolicyEffect,
-)
+from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 from pytest_k8sha.systems.calico import policy_evaluation
 from pytest_k8sha.systems.calico.network_components import TYPHA
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.extension import Kind
     from pytest_k8sha.rules.tenancy.network.addons import Object
 
 GROUPS = policy_evaluation.GROUPS

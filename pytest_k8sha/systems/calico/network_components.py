@@ -1,6 +1,6 @@
 """Typha, which passes every change of the cluster on to Calico's agents."""
 
-from pytest_k8sha.rules.workloads.network_components import NetworkComponent
+from pytest_k8sha.extension import NetworkComponent
 
 TYPHA = tuple(
     NetworkComponent(

@@ -11,10 +11,8 @@ from pytest_k8sha.systems.calico.selector_language import parse
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+    from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope
     from pytest_k8sha.rules.tenancy.network.conditions import Atom
-    from pytest_k8sha.rules.workloads.objects import Object
 
 OPERATOR_GROUP = "operator.tigera.io"
 DERIVED_LABELS = ("projectcalico.org/", "pcns.", "pcsa.")

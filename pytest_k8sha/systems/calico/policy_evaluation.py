@@ -7,8 +7,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
-from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.extension import RequestError, labels_of, name_of
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
     Unknown,

@@ -23,8 +23,7 @@ from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind, selecto
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 MODES = ("Never", "Always", "CrossSubnet")

@@ -6,11 +6,17 @@ import re
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, value_at
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
+from pytest_k8sha.extension import (
+    Cause,
+    NotEvaluated,
+    Problem,
+    condition,
+    is_being_deleted,
+    redact_text,
+    resource_check,
+    selects,
+    value_at,
+)
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.hijacking import ENFORCE
 from pytest_k8sha.systems.capsule import API_VERSION
@@ -19,7 +25,7 @@ from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PA
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object
 
 ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
 _INNERMOST_GROUP = re.compile(r"\((?:\?\w*:?)?([^()]*)\)([?*+]?)")
@@ -35,6 +41,7 @@ _MAX_ALTERNATIVES = 256
     why="Owners create and patch their own namespaces. What the Tenant does not fix or count in total is up to them.",
     remedy="Change the Tenant as the finding describes; Capsule reverts changes to the objects that it generates.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[Cause("capsule-tenant-not-bounded", "exposed", "{object} {lets|let} owners get past the limits")],
 )
 def check_limits(tenant: Object) -> Iterator[Problem]:
     spec = tenant.get("spec") or {}
@@ -142,6 +149,7 @@ def _not_ready(obj: Object) -> Iterator[Problem]:
     remedy="Resolve the error in the condition, and check that Capsule's controller runs.",
     controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
+    causes=[Cause("capsule-not-applied", "broken", "Capsule has not applied {object}")],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
     yield from _not_ready(tenant)
@@ -162,6 +170,7 @@ def check_status(tenant: Object) -> Iterator[Problem]:
     "outside their tenant.",
     remedy="Change the values of Capsule's chart as the finding describes.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[Cause("capsule-users-not-confined", "exposed", "{object} {lets|let} tenants change foreign namespaces")],
 )
 def check_configuration(configuration: Object) -> Iterator[Problem]:
     spec = configuration.get("spec") or {}
@@ -194,6 +203,7 @@ def check_configuration(configuration: Object) -> Iterator[Problem]:
     remedy="Resolve the error in the status; often the replication's service account lacks a permission.",
     controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
+    causes=[Cause("capsule-not-applied")],
 )
 def check_replication(replication: Object) -> Iterator[Problem]:
     if value_at(replication, "spec.cordoned"):

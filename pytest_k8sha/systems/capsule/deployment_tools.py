@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.changes import DeploymentTool
-from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.extension import DeploymentTool, labels_of
 from pytest_k8sha.systems.capsule import CREATED_BY, TENANT_LABELS
 
 if TYPE_CHECKING:

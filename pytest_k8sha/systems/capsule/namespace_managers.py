@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
-from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.extension import K8shaError, NamespaceManager, labels_of, value_at
 from pytest_k8sha.rules.tenancy import admission_rules, grants, rbac_rules
-from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceManager, Owner
+from pytest_k8sha.rules.tenancy.namespace_owners import Owner
 from pytest_k8sha.systems.capsule import CREATED_BY
 from pytest_k8sha.systems.capsule import TENANT_LABELS as TENANT_LABELS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 NAME = "Capsule"
 GROUP_PREFIX = "capsule.clastix.io/"

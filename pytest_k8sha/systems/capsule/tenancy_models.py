@@ -5,10 +5,8 @@ from __future__ import annotations
 import copy
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import ApiError, EnvironmentFailure, condition, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.capsule import API_VERSION, CREATED_BY, SYSTEM, TENANT_LABELS
 
@@ -16,9 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.spec import TenantOrder
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.extension import Object, Tenant, TenantOrder
 
 MANAGED_BY = "projectcapsule.dev/managed-by"
 GENERATED = ("capsule.clastix.io/network-policy", "capsule.clastix.io/limit-range", "capsule.clastix.io/resource-quota")

@@ -6,14 +6,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, value_at
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import condition, redact_text, value_at
 from pytest_k8sha.suites.availability.certificates import lasting
 from pytest_k8sha.suites.availability.ingress_certificates import CertificateIssuer, IssuerProblem
 
 if TYPE_CHECKING:
+    from pytest_k8sha.extension import Object
     from pytest_k8sha.faults.probes.tls_handshake import Certificate
-    from pytest_k8sha.rules.workloads.model import Object
 
 ISSUING = timedelta(hours=1)
 """The time allowed for cert-manager to issue a certificate, which is its retry delay after a first failure

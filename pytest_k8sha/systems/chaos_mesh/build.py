@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.extension import UsageError
 from pytest_k8sha.faults.chaos.lint.linter import Linter
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.chaos.engine import ContainerKiller, ManifestEngine, PartitionBackend
-from pytest_k8sha.faults.chaos.spec import ManifestFormat
+from pytest_k8sha.extension import ContainerKiller, ManifestEngine, ManifestFormat, PartitionBackend
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP
 from pytest_k8sha.systems.chaos_mesh.install import is_installed
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.chaos.engine import ChaosEngine, Partitioner
+    from pytest_k8sha.extension import ChaosEngine, Cluster, Object
+    from pytest_k8sha.faults.chaos.engine import Partitioner
 
 
 def _create(cluster: Cluster) -> ChaosEngine:

@@ -10,15 +10,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import ApiError, NotEvaluated
+from pytest_k8sha.extension import ApiError, NotEvaluated
 from pytest_k8sha.faults.probes.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.extension import Cluster
 
 LEASE = "chaos-mesh"
 STALE_AFTER = 6.0

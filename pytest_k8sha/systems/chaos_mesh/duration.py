@@ -8,7 +8,7 @@ from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part, parts, started_object, templates
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Object
 
 
 def fault_duration(manifest: Object) -> int | None:

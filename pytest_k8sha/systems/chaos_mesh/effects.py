@@ -6,8 +6,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity, units
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.extension import Inconclusive, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
 from pytest_k8sha.faults.chaos.effects.clock_skew import MIN_OFFSET, Clocks
@@ -17,8 +16,7 @@ from pytest_k8sha.rules.workloads.model import is_ready
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.spec import Measure
     from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part

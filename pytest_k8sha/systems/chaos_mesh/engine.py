@@ -6,9 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
-from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import Inconclusive, UsageError, eventually, nonce
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import (
     Gated,
@@ -34,8 +32,7 @@ from pytest_k8sha.systems.chaos_mesh.status import Status
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.engine import Plan, Target
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec

@@ -25,8 +25,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.undo_names import MESH
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually
 from pytest_k8sha.faults.chaos.terms import TOUCHED
 from pytest_k8sha.systems.chaos_mesh import controller_lease
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, NODE, POD_KINDS
@@ -43,9 +42,9 @@ from pytest_k8sha.systems.chaos_mesh.status import Status
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 PARENT_KINDS = ("Schedule", "Workflow")

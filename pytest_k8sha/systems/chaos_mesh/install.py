@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.extension import Inconclusive, NotEvaluated
 from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP, plural
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 LABELS = "app.kubernetes.io/name=chaos-mesh"
 COMPONENT = "app.kubernetes.io/component"

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import ApiError, NotEvaluated, RequestError, WaitTimeout, eventually
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
@@ -23,7 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object, Resource
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.extension import Object
     from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoverySteps
 
 

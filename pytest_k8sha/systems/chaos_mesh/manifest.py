@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import cron, units
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.extension import UsageError
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, text_of
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (

@@ -5,17 +5,15 @@ from __future__ import annotations
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import Inconclusive, WaitTimeout, eventually
 from pytest_k8sha.faults.chaos.effects.reachability import Reachability
 from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import Address
+    from pytest_k8sha.extension import Cluster, Object
 
 MAX_DURATION = "1h"
 """Chaos Mesh ends a partition after this time, even if the run is killed and never recovered."""

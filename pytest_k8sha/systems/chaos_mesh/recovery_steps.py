@@ -6,8 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock as _clock
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import ApiError, EnvironmentFailure, WaitTimeout, eventually
 
 if TYPE_CHECKING:
     from collections.abc import Callable

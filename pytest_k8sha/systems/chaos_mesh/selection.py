@@ -10,12 +10,12 @@ import random
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.extension import selects
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Object
 
 
 @dataclass(frozen=True)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.undo import UndoHandler
+from pytest_k8sha.extension import UndoHandler
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 
 def _force_recovery(cluster: Cluster, undo: Mapping[str, Any]) -> str:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.address_ranges import AddressRange, Membership, RangeSource
+from pytest_k8sha.extension import AddressRange, Membership, RangeSource, name_of, value_at
 from pytest_k8sha.systems.cilium.cluster_mesh import member_of
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.extension import K8shaError, NotEvaluated, ObjectRef, check
+from pytest_k8sha.extension import Cause, K8shaError, NotEvaluated, ObjectRef, check
 from pytest_k8sha.rules.address_ranges import cluster_reader
 from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
 from pytest_k8sha.rules.workloads.results import require
@@ -30,6 +30,9 @@ REQUIRES = ["kind:ciliumnodes.cilium.io"]
     remedy="Correct the setting as the finding describes.",
     controls=REDUNDANCY,
     requires=REQUIRES,
+    causes=[
+        Cause("cilium-cannot-start", "maintenance", "{object} {keeps|keep} Cilium from starting", cluster_wide=True)
+    ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"DaemonSet", "Deployment"}, settings.CONFIG_MAP)
@@ -54,6 +57,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     remedy="Read the log of the node's agent.",
     controls=REDUNDANCY,
     requires=REQUIRES,
+    causes=[Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")],
 )
 def check_nodes(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"CiliumEndpoint", "CiliumNode", "Pod"})
@@ -86,6 +90,7 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
     remedy="Correct the policy as the finding describes.",
     controls=NETWORK_SEGMENTATION,
     requires=["kind:ciliumnetworkpolicies.cilium.io"],
+    causes=[Cause("cilium-policy-without-effect", "exposed", "{object} {is|are} invalid or {matches|match} nothing")],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"}, settings.CONFIG_MAP)
@@ -104,6 +109,14 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     remedy="Correct the annotation as the finding describes.",
     controls=REDUNDANCY,
     requires=REQUIRES,
+    causes=[
+        Cause(
+            "cilium-mesh-not-shared",
+            "loss",
+            "The global Services of {object} cannot fail over to another cluster",
+            object="cluster",
+        )
+    ],
 )
 def check_global_services(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"Service"}, settings.CONFIG_MAP)
@@ -122,6 +135,8 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
     controls=REDUNDANCY,
     requires=REQUIRES,
     clusters=2,
+    causes=[Cause("cilium-mesh-not-shared")],
+    reads=["daemonsets.apps", "deployments.apps"],
 )
 def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
     if (local := cluster_mesh.member_of(cluster_reader(cluster))) is None:

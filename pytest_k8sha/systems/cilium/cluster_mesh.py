@@ -13,9 +13,8 @@ from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.extension import Scope
+    from pytest_k8sha.extension import Object, Scope
     from pytest_k8sha.rules.address_ranges import Reader
-    from pytest_k8sha.rules.workloads.objects import Object
 
 GLOBAL, SHARED, AFFINITY = (f"service.cilium.io/{name}" for name in ("global", "shared", "affinity"))
 ALIASES = {

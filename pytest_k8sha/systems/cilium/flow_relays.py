@@ -6,15 +6,13 @@ import json
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.execute import execute
-from pytest_k8sha.clusters.kube.objects import is_serving, name_of
+from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core.addresses import join_host_port
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.rules.workloads.network_components import FlowRelay
+from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.execute import Executed
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Object
 
 AGENTS, PORT = "k8s-app=cilium", 4245
 CONNECTED = ("NODE_CONNECTED", 1)

@@ -6,8 +6,7 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat, value_at
-from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule, value_at
 from pytest_k8sha.rules.lint.network_addons import (
     NO_EFFECT,
     NOT_REDUNDANT,
@@ -22,8 +21,7 @@ from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, ident
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.extension import FieldPath, Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import FieldPath, Finding, Object, Scope
 
 NAMES = {
     "auto-direct-node-routes": "autoDirectNodeRoutes",

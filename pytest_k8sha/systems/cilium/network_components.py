@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.workloads.network_components import NetworkComponent
+from pytest_k8sha.extension import NetworkComponent, name_of, value_at
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Object
 
 LEASE = "cilium-operator-resource-lock"
 

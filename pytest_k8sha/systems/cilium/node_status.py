@@ -6,14 +6,13 @@ from collections import defaultdict
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, labels_of, name_of, value_at
-from pytest_k8sha.extension import Problem, redact_text
+from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
+from pytest_k8sha.extension import Problem, labels_of, name_of, redact_text, value_at
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.extension import Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object, Scope
 
 GRACE = timedelta(minutes=2)
 """The age below which a pod or an endpoint may still be starting."""

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import NotEvaluated, redact_text
 from pytest_k8sha.rules.tenancy.network.addons import specs
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
@@ -231,7 +230,7 @@ def _validate(obj: Object, *, has_proxy: bool) -> None:
     for mistake in rejections(dict(obj)):
         # Unknown fields are warnings. A policy that has no rule at all has no effect, whether it is valid or not.
         if not mistake.severity and (mistake.code != "no-rule" or len(specs(obj)) > 1):
-            raise ValueError(mistake.message)
+            raise ValueError(mistake.seen)
     rules = (rule for spec in specs(obj) for field in RULE_LISTS for rule in spec.get(field) or ())
     if not has_proxy and any(entry.get("rules") for rule in rules for entry in rule.get("toPorts") or ()):
         raise ValueError("it has layer 7 rules, but enable-l7-proxy is false in cilium-config")

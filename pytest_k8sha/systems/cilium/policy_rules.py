@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import ip_network
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, condition, lint_rule, redact_text, selects, value_at
 from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
@@ -12,8 +12,7 @@ from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 KINDS = ("CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy")
 RULE_LISTS = ("ingress", "ingressDeny", "egress", "egressDeny")
@@ -43,7 +42,7 @@ def _invalid(code: str, at: FieldPath, message: str, remedy: str) -> Finding:
     return INVALID_POLICY.failed(code, at, message, remedy)
 
 
-def rejections(policy: Object) -> Iterator[Any]:
+def rejections(policy: Object) -> Iterator[Finding]:
     """Yields what the API server or the agents reject, whatever their settings."""
     for spec, at in _specs(policy):
         yield from unknown_fields(spec, SPEC_FIELDS, at, INVALID_POLICY)

@@ -13,10 +13,7 @@ from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
-    from pytest_k8sha.rules.lint.engine.finding import Rule
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Container, Finding, Object, Rule, Scope
 
 CONFIG_MAP, AGENT = "cilium-config", "cilium-agent"
 REPLACED = {

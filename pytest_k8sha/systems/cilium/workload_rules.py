@@ -18,8 +18,7 @@ from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 OPERATOR = "cilium-operator"
 HEALTH_PORT, OPERATOR_ADDRESS = "9879", "localhost:9234"

@@ -8,11 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core.errors import ApiError, NotEvaluated
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import ApiError, Cause, Finding, Fix, NotEvaluated, check, redact_text
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
@@ -21,9 +17,7 @@ from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 GROUP = "postgresql.cnpg.io"
 ARCHIVING, LAST_BACKUP = "ContinuousArchiving", "LastBackupSucceeded"
@@ -51,6 +45,7 @@ RULE = "WAL archiving works, and base backups succeed on schedule"
     remedy="Read the conditions of the Cluster and the status of its last Backup, and check the object store.",
     controls=BACKUP_CONTROLS,
     requires=["kind:clusters.postgresql.cnpg.io"],
+    causes=[Cause("cloudnativepg-backups-fail", "loss", "{object} {has|have} failing WAL archiving or backups")],
 )
 def check_backups(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge_clusters(judge, cluster, namespaces)

@@ -5,12 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.extension import K8shaError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.databases.engine import Replication
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
+    from pytest_k8sha.extension import Object, Replication
 
 DEFAULT_LEASE = 15
 """Seconds for which a replica waits for the Lease of a primary that has not released it."""

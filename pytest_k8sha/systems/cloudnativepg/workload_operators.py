@@ -1,6 +1,6 @@
 """Where a CloudNativePG Cluster configures its pods, and how the operator handles a drain."""
 
-from pytest_k8sha.rules.workloads.operators import WorkloadOperator
+from pytest_k8sha.extension import WorkloadOperator
 
 CLOUDNATIVE_PG = ("postgresql.cnpg.io", "Cluster")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Inconclusive, check, condition, value_at
+from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_at
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
@@ -22,9 +22,8 @@ from pytest_k8sha.systems.cluster_api.lint_rules import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
     from pytest_k8sha.rules.lint.declarations import ObjectRules
-    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def _available(cluster: Object, _: Scope) -> Iterator[Finding]:
@@ -80,6 +79,7 @@ STATE: ObjectRules = {
     remedy="Give each Cluster its own control plane, infrastructure and etcd.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:clusters.{GROUP}"],
+    causes=[Cause("cluster-api-data-exposed", "exposed", "{object} {exposes|expose} the data of a guest cluster")],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, ISOLATION)
@@ -94,6 +94,10 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     remedy="Run three control plane machines, and cover each MachineDeployment with a MachineHealthCheck.",
     controls=REDUNDANCY,
     requires=[f"kind:clusters.{GROUP}"],
+    causes=[
+        Cause("cluster-api-not-resilient", "loss", "{object} {does|do} not recover from the loss of a machine"),
+        Cause("cluster-api-not-ready", "broken", "{object} {is|are} not ready", code="not-ready"),
+    ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, AVAILABILITY, STATE)

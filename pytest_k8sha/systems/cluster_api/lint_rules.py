@@ -6,16 +6,15 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
-from pytest_k8sha.extension import LintRules, name_of, selects, value_at
-from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
+from pytest_k8sha.extension import LintRules, lint_rule, name_of, selects, value_at
+from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))
 CONTROL_PLANE = (CONTROL_PLANE_GROUP, "KubeadmControlPlane")

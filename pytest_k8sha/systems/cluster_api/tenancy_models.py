@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.extension import GuestModel
 from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.model import GuestModel
 from pytest_k8sha.systems.cluster_api import GROUP
 
 if TYPE_CHECKING:

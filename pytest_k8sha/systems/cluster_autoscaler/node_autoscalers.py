@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.extension import Finding, NodeAutoscaler
 from pytest_k8sha.rules.workloads import node_affinity, node_roles
 from pytest_k8sha.rules.workloads.model import HOST
-from pytest_k8sha.rules.workloads.node_autoscalers import Growth, NodeAutoscaler
+from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
     SAFE_TO_EVICT,
@@ -21,7 +21,8 @@ from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.rules.workloads.model import Object, Workload
+    from pytest_k8sha.extension import Object
+    from pytest_k8sha.rules.workloads.model import Workload
 
 
 class ClusterAutoscaler(NodeAutoscaler):

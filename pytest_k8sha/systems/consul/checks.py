@@ -5,14 +5,20 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, condition, value_at
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import (
+    Cause,
+    NotEvaluated,
+    ObjectRef,
+    Problem,
+    annotations_of,
+    check,
+    condition,
+    redact_text,
+    resource_check,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
-from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
@@ -20,9 +26,7 @@ from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 SYNCED = (
     *("ServiceIntentions", "ServiceResolver", "ServiceSplitter", "ServiceRouter", "ServiceDefaults", "ProxyDefaults"),
@@ -39,6 +43,7 @@ check_intentions = _entry_check(
     plural="serviceintentions",
     severity="high",
     why="Consul rejects the whole entry, so the service keeps its earlier intentions or the default policy.",
+    causes=[Cause("consul-intentions-invalid", "exposed", "{object} {is|are} not valid for Consul")],
 )(entries.intention_problems)
 
 
@@ -49,6 +54,7 @@ check_intentions = _entry_check(
     plural="serviceintentions",
     severity="medium",
     why="Such an intention overrides a default policy that denies, for every tenant.",
+    causes=[Cause("consul-allows-all", "exposed", "{object} {lets|let} every service reach every other")],
 )
 def check_wildcard(intentions: Object) -> Iterator[Problem]:
     for index, source in enumerate(intentions["spec"].get("sources") or ()):
@@ -69,6 +75,7 @@ check_resolvers = _entry_check(
     kind="ServiceResolver",
     severity="high",
     why="A failover is not used until the local instances have failed.",
+    causes=[Cause("consul-routing-invalid", "loss", "{object} {does|do} not route traffic as intended")],
 )(entries.resolver_problems)
 
 check_splitters = _entry_check(
@@ -77,6 +84,7 @@ check_splitters = _entry_check(
     kind="ServiceSplitter",
     severity="high",
     why="Consul rejects the entry, so traffic keeps its earlier shares.",
+    causes=[Cause("consul-routing-invalid")],
 )(entries.splitter_problems)
 
 check_exports = _entry_check(
@@ -86,6 +94,7 @@ check_exports = _entry_check(
     plural="exportedservices",
     severity="high",
     why="A peer cannot fail over to a service that is not exported to it.",
+    causes=[Cause("consul-routing-invalid")],
 )(entries.export_problems)
 
 
@@ -98,6 +107,7 @@ check_exports = _entry_check(
     remedy="Correct what the condition Synced reports; the connect injector retries by itself.",
     controls=NETWORK_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("consul-not-synced", "broken", "{object} {has|have} not reached Consul")],
 )
 def check_synced(cluster: Cluster, judge: Judge) -> None:
     objects = [obj for kind in SYNCED for obj in cluster.snapshot.of_kind(GROUP, kind)]
@@ -120,6 +130,8 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     remedy="Set meshGateway.enabled to true and meshGateway.replicas to 2 in the Helm values.",
     controls=NETWORK_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("consul-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant")],
+    reads=["deployments.apps"],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
     read = partial(cluster.snapshot.of_kind, GROUP)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.extension import Problem
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object
 
 ACTIONS = ("allow", "deny")
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE")

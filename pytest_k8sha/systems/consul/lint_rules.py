@@ -7,8 +7,7 @@ from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, LintRules, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.objects import UNKNOWN
 from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
@@ -16,8 +15,7 @@ from pytest_k8sha.systems.consul.entries import exports_to_peers
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 ENTRIES = Rule(
     "LNT-063",

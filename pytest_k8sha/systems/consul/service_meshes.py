@@ -6,18 +6,23 @@ import base64
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of, value_at
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.faults.meshes.mesh import CALLERS, SERVER, ClusterFailover, Enrollment, ServiceMesh
+from pytest_k8sha.extension import (
+    ClusterFailover,
+    Enrollment,
+    NotEvaluated,
+    ServiceMesh,
+    annotations_of,
+    name_of,
+    value_at,
+)
+from pytest_k8sha.faults.meshes.mesh import CALLERS, SERVER
 from pytest_k8sha.systems.consul import API_VERSION, GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.meshes.mesh import MeshService
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, MeshService, Object
 
 INJECT = f"{GROUP}/connect-inject"
 MIRRORING = "-enable-k8s-namespace-mirroring=true"

@@ -8,7 +8,7 @@ from pytest_k8sha.suites.restore.volumes import ClaimSource
 from pytest_k8sha.systems.csi_snapshots.snapshots import API, creation_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 
 def _backup_time(cluster: Cluster, name: str, namespace: str) -> float | None:

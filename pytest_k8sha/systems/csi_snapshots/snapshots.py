@@ -5,22 +5,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan, aged
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check, redact_text
 from pytest_k8sha.faults.probes.control_plane import server_time
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 API = "snapshot.storage.k8s.io/v1"
 DEFAULT_CLASS = "snapshot.storage.kubernetes.io/is-default-class"
@@ -37,6 +32,7 @@ READY_TIMEOUT = 3600.0
     remedy="See the events of the snapshot, and the log of the snapshot controller.",
     controls=BACKUP,
     requires=["kind:volumesnapshots.snapshot.storage.k8s.io"],
+    causes=[Cause("no-usable-snapshot", "loss", "{object} {lacks|lack} recent, usable snapshots")],
 )
 def check_snapshots(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     snapshots(judge, cluster, restore_plan.volumes, server_time(cluster), restore_plan.objectives.oldest)

@@ -5,14 +5,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import (
+    Cause,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    ObjectRef,
+    check,
+    eventually,
+    nonce,
+    redact_text,
+)
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.suites.restore.controls import RESTORE
@@ -22,10 +28,8 @@ from pytest_k8sha.systems.csi_snapshots.snapshots import API
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 
 CLAIM = "PersistentVolumeClaim"
@@ -44,6 +48,7 @@ transient."""
     remedy="Restore the snapshot by hand into a new claim, and read the driver's log.",
     controls=RESTORE,
     requires=["nodes:real", "kind:volumesnapshots.snapshot.storage.k8s.io"],
+    causes=[Cause("snapshot-not-restorable", "loss", "{object} did not get the same files back from a snapshot")],
 )
 def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restore(judge, cluster, restore_plan.volumes)

@@ -13,8 +13,8 @@ from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.backups import DatastoreBackup
+    from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot
 
 

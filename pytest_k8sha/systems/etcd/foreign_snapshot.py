@@ -10,17 +10,15 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
-from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.clusters.kube.objects import is_serving as is_ready
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.extension import condition, selects
 from pytest_k8sha.systems.etcd import workloads
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.etcd import KeyValue
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Cluster, Object
 
 _STATUS = 3
 _READY = {"Deployment": 7, "StatefulSet": 3, "DaemonSet": 4}

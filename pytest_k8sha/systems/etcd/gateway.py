@@ -6,8 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess, KeyValue, WatchEnd
-from pytest_k8sha.core.errors import Inconclusive, RequestError
-from pytest_k8sha.core.model import Impact
+from pytest_k8sha.extension import Impact, Inconclusive, RequestError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.extension import K8shaError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -5,17 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, Finding, ObjectRef, check
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.etcd import judge_voters, look
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.suites.availability.etcd import Look
 
 NEARLY_FULL = 0.8
@@ -43,6 +40,7 @@ def answered(looks: list[Look]) -> bool:
     remedy="Check the member that the finding names; replace a member that cannot be repaired.",
     controls=control_sets.REDUNDANCY,
     requires=["etcd:reachable"],
+    causes=[Cause("etcd-unhealthy", "broken", "etcd of {object} has an unhealthy member", object="cluster")],
 )
 def check_members(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
@@ -114,6 +112,15 @@ def _describe(reply: Look) -> str:
     remedy=("Run three or five voting members, in different zones. Add one at a time, as a learner first."),
     controls=control_sets.REDUNDANCY,
     requires=["etcd:reachable"],
+    causes=[
+        Cause(
+            "etcd-member-count",
+            "loss",
+            "etcd of {object} has too few voting members, or an even number",
+            object="cluster",
+            absorbs=["etcd-failover-fails"],
+        )
+    ],
 )
 def check_voters(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
@@ -136,6 +143,7 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
     ),
     controls=control_sets.CAPACITY,
     requires=["etcd:reachable"],
+    causes=[Cause("etcd-out-of-space", "broken", "etcd of {object} has an alarm or is nearly full", object="cluster")],
 )
 def check_space(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)

@@ -12,10 +12,8 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
-from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.reliability import Rta
+from pytest_k8sha.extension import Inconclusive, K8shaError, Outcome, UsageError, WaitTimeout, eventually, nonce
 from pytest_k8sha.faults.probes import canary, control_plane
 from pytest_k8sha.faults.probes.api import apiread
 from pytest_k8sha.faults.probes.availability import availability
@@ -24,7 +22,6 @@ from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.sample import Outcome as Sent
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.writer import LedgerWriter
-from pytest_k8sha.faults.probes.writes import Outcome
 from pytest_k8sha.systems.etcd import (
     content,
     foreign_snapshot,
@@ -41,12 +38,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import Storage, Tools
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
+    from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.outage import Fault, Outage

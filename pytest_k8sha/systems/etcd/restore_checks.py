@@ -5,20 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.disaster_recovery.backup import reliability
+from pytest_k8sha.extension import ApiError, Cause, Inconclusive, K8shaError, NotEvaluated, WaitTimeout, check
 from pytest_k8sha.faults.probes import control_plane, loss
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP, CLUSTER_RESTORE
 from pytest_k8sha.systems.etcd import snapshot_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Objectives, Plan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
 
 OWN = "RPO with a snapshot that the drill made"
@@ -40,6 +38,14 @@ ANEW = (
     "is only noticed during a disaster.",
     remedy=f"T{ANEW[1:]}.",
     controls=BACKUP,
+    causes=[
+        Cause(
+            "etcd-snapshot-unusable",
+            "loss",
+            "The etcd snapshot of {object} is damaged, too old or from another cluster",
+            object="cluster",
+        )
+    ],
 )
 def check_snapshot_integrity(etcd_snapshot: ExaminedSnapshot, judge: Judge) -> None:
     intact(judge, etcd_snapshot)
@@ -75,6 +81,7 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     why="The date of a file says when it was copied. An old snapshot brings back deleted secrets and lost volumes.",
     remedy="Take snapshots on a schedule shorter than the objective, and check the snapshots that arrive.",
     controls=BACKUP,
+    causes=[Cause("etcd-snapshot-unusable")],
 )
 def check_snapshot_age(cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge) -> None:
     current(judge, cluster, etcd_snapshot, restore_plan.etcd)
@@ -124,6 +131,7 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
     remedy="Restore every member from the same snapshot, as one new cluster.",
     controls=CLUSTER_RESTORE,
     requires=["storage:etcd"],
+    causes=[Cause("etcd-restore-fails", "loss", "A restore of etcd left {object} inconsistent", object="cluster")],
 )
 def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
     equal(judge, etcd_drill)
@@ -165,6 +173,7 @@ def equal(judge: Judge, drill: Drill) -> None:
     remedy="Restore with `--bump-revision 1000000000 --mark-compacted`.",
     controls=CLUSTER_RESTORE,
     requires=["storage:etcd"],
+    causes=[Cause("etcd-restore-fails")],
 )
 def check_watches_end(etcd_drill: Drill, judge: Judge) -> None:
     ahead(judge, etcd_drill)
@@ -205,6 +214,7 @@ def ahead(judge: Judge, drill: Drill) -> None:
     remedy="Restart every API server after the restore.",
     controls=CLUSTER_RESTORE,
     requires=["storage:etcd"],
+    causes=[Cause("etcd-restore-fails")],
 )
 def check_list_consistency(etcd_drill: Drill, judge: Judge) -> None:
     agreeing(judge, etcd_drill)
@@ -240,6 +250,7 @@ def agreeing(judge: Judge, drill: Drill) -> None:
     remedy="Restart the controller managers and the schedulers after the restore.",
     controls=CLUSTER_RESTORE,
     requires=["storage:etcd"],
+    causes=[Cause("etcd-restore-fails")],
 )
 def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
     converging(judge, etcd_drill)
@@ -293,6 +304,14 @@ def _pod_timed_out(error: K8shaError | None) -> bool:
     remedy="Take snapshots more often.",
     controls=CLUSTER_RESTORE,
     requires=["storage:etcd"],
+    causes=[
+        Cause(
+            "etcd-restore-misses-objective",
+            "loss",
+            "A restore of etcd in {object} missed its RTO or RPO",
+            object="cluster",
+        )
+    ],
 )
 def check_data_loss(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:
     little_lost(judge, etcd_drill, restore_plan.objectives)
@@ -327,6 +346,7 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     remedy="Rehearse the restore until it meets the objective, or change the objective.",
     controls=CLUSTER_RESTORE,
     requires=["storage:etcd"],
+    causes=[Cause("etcd-restore-misses-objective")],
 )
 def check_recovery_time(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:
     soon_back(judge, etcd_drill, restore_plan.objectives)

@@ -8,7 +8,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands, processes
-from pytest_k8sha.core.errors import Inconclusive, ProgramFailed
+from pytest_k8sha.core.errors import ProgramFailed
+from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:
     from pathlib import Path

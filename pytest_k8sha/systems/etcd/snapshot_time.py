@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:

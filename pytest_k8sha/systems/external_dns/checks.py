@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated, SystemAbsent
+from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
-from pytest_k8sha.extension import ObjectRef, Scope, annotations_of, check
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, Scope, annotations_of, check
 from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.suites.failover.addresses import judge_mistakes, read_all
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
@@ -74,6 +74,8 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     why="external-dns only logs a record that it ignores or that the provider rejects, and the old record stays.",
     remedy="Correct the annotation or the DNSEndpoint, and see the log of external-dns.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("external-dns-record-invalid", "broken", "{object} {does|do} not publish the intended DNS records")],
+    reads=["deployments.apps"],
 )
 def check_records(cluster: Cluster, judge: Judge) -> None:
     scope = _scope(cluster)
@@ -98,6 +100,8 @@ def check_records(cluster: Cluster, judge: Judge) -> None:
     remedy=f"{PER_CLUSTER.capitalize()}.",
     controls=NETWORK_CONTROLS,
     clusters=2,
+    causes=[Cause("external-dns-clusters-conflict", "loss", "The DNS records conflict: {object}")],
+    reads=["deployments.apps"],
 )
 def check_shared_zones(fleet_overview: Overview, judge: Judge) -> None:
     judge_shared(judge, _publishers(judge, fleet_overview))
@@ -172,6 +176,7 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
     why="Clients keep the address of a lost cluster for as long as the TTL allows.",
     remedy="Set the annotation ttl, or recordTTL, to a third of the RTO or less, which leaves time to detect the loss.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("external-dns-ttl-too-long", "loss", "The TTL of {object} exceeds the RTO")],
 )
 def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:
     publishers, path = _publishers(judge, fleet_overview), _k8sha.failover_plan

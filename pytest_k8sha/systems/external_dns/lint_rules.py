@@ -8,16 +8,14 @@ from difflib import get_close_matches
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import LintRules, annotations_of, lint_rule, redact_text, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, lint_rule, redact_text, value_at
 from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.systems.external_dns.records import Record
 
 DNS_RECORD = Rule(

@@ -14,8 +14,7 @@ from pytest_k8sha.systems.external_dns import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Container, Object, Scope
 
 ALPHA_PREFIX, PREFIX = "external-dns.alpha.kubernetes.io/", "external-dns.kubernetes.io/"
 NEW_PREFIX_SINCE = (0, 22, 0)

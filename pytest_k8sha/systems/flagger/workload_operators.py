@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.objects import owner_of
-from pytest_k8sha.rules.workloads.operators import WorkloadOperator
+from pytest_k8sha.extension import WorkloadOperator, owner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.indexes import Indexes

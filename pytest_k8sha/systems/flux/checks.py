@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Problem, check, condition, value_at
+from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, judge_objects, unmet
 from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]
 
@@ -44,6 +43,7 @@ _STATUS_RULES = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitReposito
     remedy="Correct the object as the finding describes.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("flux-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Kustomization or HelmRelease")
@@ -58,6 +58,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     remedy="Read the events of the object: flux events --for KIND/NAME.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, _STATUS_RULES, "Kustomization, HelmRelease or GitRepository")

@@ -10,8 +10,8 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.disaster_recovery.multicluster.engines import Object
     from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
+    from pytest_k8sha.extension import Object
 
 
 class Flux(GitEngine):

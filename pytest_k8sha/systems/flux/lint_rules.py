@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import group_of, name_of, value_at
-from pytest_k8sha.extension import FieldPath, LintRules, lint_rule
+from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"
 _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}

@@ -2,7 +2,7 @@
 
 import re
 
-from pytest_k8sha.core.add_ons import GracefulShutdown
+from pytest_k8sha.extension import GracefulShutdown
 
 GATEKEEPER_DELAY, GATEKEEPER_DELAY_SINCE = 10, 23
 """The default of ``--shutdown-delay`` in seconds (main.go), and the minor version whose source was read for it."""

@@ -13,8 +13,7 @@ from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 TEMPLATES = "templates.gatekeeper.sh", "ConstraintTemplate"
 _KIND = "spec.crd.spec.names.kind"

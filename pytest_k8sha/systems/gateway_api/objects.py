@@ -11,16 +11,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.selectors import selects, text
-from pytest_k8sha.core.errors import ApiError, Inconclusive
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.clusters.kube.selectors import text
+from pytest_k8sha.extension import ApiError, Finding, Inconclusive, ObjectRef, selects
 from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Object
 
 GROUP = "gateway.networking.k8s.io"
 HOSTNAME_ROUTES = ("HTTPRoute", "GRPCRoute", "TLSRoute")

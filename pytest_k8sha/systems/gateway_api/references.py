@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import Finding, Inconclusive, redact_text
 from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.systems.gateway_api.objects import (
     GROUP,
@@ -24,7 +22,7 @@ from pytest_k8sha.systems.gateway_api.objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Object
     from pytest_k8sha.systems.gateway_api.objects import GatewayObjects, Listener
 
 RULE = "routes and Gateways refer to objects that exist and allow the reference, and their controller accepts them"

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.extension import RouteAPI
 from pytest_k8sha.rules.workloads import inventory
-from pytest_k8sha.rules.workloads.route_apis import RouteAPI
 from pytest_k8sha.systems.gateway_api.objects import GROUP, ROUTES, GatewayObjects, skipped_routes
 from pytest_k8sha.systems.gateway_api.references import references
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 
 def gateway_objects(cluster: Cluster, namespaces: Collection[str]) -> GatewayObjects:

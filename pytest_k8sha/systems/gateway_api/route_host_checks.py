@@ -8,9 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.extension import Inconclusive, name_of, nonce
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import writer
 from pytest_k8sha.rules.workloads.model import subject
@@ -28,11 +26,7 @@ from pytest_k8sha.systems.gateway_api.objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.extension import Cluster, Judge, Kind, Object, Tenant
     from pytest_k8sha.systems.gateway_api.objects import Listener
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.extension import Finding, Inconclusive
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.ingress_certificates import TlsHost
 from pytest_k8sha.systems.gateway_api import objects
@@ -14,7 +13,7 @@ from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 
 def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) -> Iterator[TlsHost]:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.changes import DeploymentTool
-from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import group_of
+from pytest_k8sha.extension import DeploymentTool, annotations_of, labels_of, value_at
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

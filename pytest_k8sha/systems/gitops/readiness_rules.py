@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.add_ons import ReadinessRule
+from pytest_k8sha.extension import ReadinessRule
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Object
 
 
 def _is_synced_and_healthy(status: Object) -> tuple[bool, str]:

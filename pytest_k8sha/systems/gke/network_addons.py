@@ -1,5 +1,5 @@
 """The kinds of GKE that can override NetworkPolicies."""
 
-from pytest_k8sha.rules.tenancy.network.addons import NetworkAddon, PolicyEffect
+from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 
 NETWORK_ADDONS = [NetworkAddon("networking.gke.io", {"FQDNNetworkPolicy": PolicyEffect(("Egress",), external=True)})]

@@ -1,7 +1,6 @@
 """The balloon pods, which reserve the part of a resizable node that its machine does not currently have."""
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.kube.resources import Object
+from pytest_k8sha.extension import Object, name_of
 from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
 
 

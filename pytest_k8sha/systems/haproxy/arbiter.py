@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import files
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.extension import UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, check
+from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.availability.proxy_configuration import judge_files
 from pytest_k8sha.systems.haproxy.text_formats import FORMAT
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
 
 
 @check(
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     why="HAProxy reads its file again only when it restarts, and a missing health check shows only in an outage.",
     remedy="Correct the file as the finding describes, and test it with `haproxy -c` before you restart the pods.",
     controls=REDUNDANCY,
+    causes=[Cause("haproxy-misconfigured", "loss", "{object} {has|have} a mistake in the configuration of HAProxy")],
+    reads=permissions.WORKLOADS,
 )
 def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge_files(cluster, namespaces, judge, FORMAT, warnings={"one-server", "port-check-only"})

@@ -16,9 +16,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, http_request
-from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
+from pytest_k8sha.extension import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 from pytest_k8sha.systems.haproxy.failover_mechanisms import credentials

@@ -6,14 +6,15 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import Ordered
-from pytest_k8sha.disaster_recovery.failover.plan import Gate, MechanismKind, Orders, secret_file_problem
+from pytest_k8sha.disaster_recovery.failover.plan import Gate, Orders, secret_file_problem
+from pytest_k8sha.extension import MechanismKind
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Plan, Problem
+    from pytest_k8sha.extension import Cluster
 
 
 def credentials(gate: Gate, folder: Path) -> dict[str, str]:

@@ -7,8 +7,8 @@ import socket
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import files, processes
-from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.errors import ProgramUnavailable, StartFailed
+from pytest_k8sha.extension import EnvironmentFailure, eventually
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -26,8 +26,8 @@ from pytest_k8sha.core.signals import Interruption
 def gate(plan: Path, *, config: bool, state: Path | None) -> None:
     """Run the reference mechanism of a PLAN until interrupted: health checks, failover and fencing with HAProxy."""
     from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import EnvironmentFailure
     from pytest_k8sha.disaster_recovery.failover import plan as plans
+    from pytest_k8sha.extension import EnvironmentFailure
     from pytest_k8sha.systems.haproxy import proxy as haproxy
     from pytest_k8sha.systems.haproxy.controller import Gatekeeper
 
@@ -66,12 +66,11 @@ def example(*, out: Path) -> None:
     from contextlib import ExitStack
 
     from pytest_k8sha.cli import console
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.core.settings import Settings
+    from pytest_k8sha.extension import Cluster, UsageError
     from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 
     settings, registry = Settings.from_environment(), Registry()

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.changes import DeploymentTool, PackageFormat
-from pytest_k8sha.clusters.kube.objects import annotations_of
+from pytest_k8sha.extension import DeploymentTool, PackageFormat, annotations_of
 from pytest_k8sha.systems.helm import charts
 
 if TYPE_CHECKING:

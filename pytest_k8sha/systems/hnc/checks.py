@@ -4,11 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule, resource_check
+from pytest_k8sha.extension import (
+    Cause,
+    Problem,
+    check,
+    is_being_deleted,
+    labels_of,
+    name_of,
+    redact_text,
+    resource_check,
+    value_at,
+)
+from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP
@@ -17,9 +25,7 @@ from pytest_k8sha.systems.hnc.namespace_managers import DEPTH_SUFFIX
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 QUOTA = "HierarchicalResourceQuota"
 
@@ -40,6 +46,7 @@ def modes(configuration: Object) -> dict[str, str]:
     remedy="First check that the parents' policies suit their subnamespaces, then add the resource to spec.resources "
     "with mode: Propagate.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[Cause("hnc-policies-not-inherited", "exposed", "{object} {leaves|leave} subnamespaces without policies")],
 )
 def check_propagation(configuration: Object) -> Iterator[Problem]:
     configured = modes(configuration)
@@ -75,6 +82,7 @@ def _condition_problem(entry: Object) -> Problem:
     remedy="Check that HNC runs and does not exclude the namespace, and read its log.",
     controls=controls.NAMESPACE_INTEGRITY,
     requires=[f"kind:hierarchyconfigurations.{GROUP}"],
+    causes=[Cause("hnc-not-applied", "broken", "HNC has not applied {object}")],
 )
 def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
     labels = {name_of(namespace): labels_of(namespace) for namespace in cluster.snapshot.current("v1", "Namespace")}

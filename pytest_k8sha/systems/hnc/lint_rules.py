@@ -12,8 +12,7 @@ from pytest_k8sha.systems.hnc import GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 def _singleton(obj: Object, name: str) -> Iterator[Finding]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceManager, Owner
+from pytest_k8sha.extension import NamespaceManager
+from pytest_k8sha.rules.tenancy.namespace_owners import Owner
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.extension import ApiError, annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.rules.tenancy import template
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.hnc import API_VERSION, GROUP, INHERITED_FROM, SYSTEM
@@ -16,9 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.spec import TenantOrder
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.extension import Object, Tenant, TenantOrder
 
 QUOTA_LABEL = f"{GROUP}/hrq"
 """The label of the ResourceQuota through which HNC counts a namespace for a hierarchical quota."""

@@ -11,20 +11,16 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, IngressController, controller_of
+from pytest_k8sha.extension import Finding, Fix, IngressController, RequestError, redact_text
+from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, controller_of
 from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.rules.workloads.ingresses import Controllers
-    from pytest_k8sha.rules.workloads.model import Object
 
 _CONDITION = re.compile(r"error|timeout|denied|invalid_header|http_\d{3}|non_idempotent|off")
 NGINX = "ingress-nginx"

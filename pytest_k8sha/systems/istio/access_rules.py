@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import NEVER_MATCHES, REFUSED, SECURITY, mesh_of, namespace_of, spec_of
 from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
@@ -14,9 +13,8 @@ from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
+    from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
-    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects
 
 OPEN_ACCESS = Rule(

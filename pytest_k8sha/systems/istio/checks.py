@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, value_at
-from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import ApiError, Cause, ObjectRef, check, is_being_deleted, labels_of, value_at
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -19,9 +16,7 @@ from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_o
 from pytest_k8sha.systems.istio.service_meshes import remote_secrets
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 
 @check(
@@ -33,6 +28,8 @@ if TYPE_CHECKING:
     remedy="Correct the route as the finding describes.",
     controls=REDUNDANCY,
     requires=[f"kind:virtualservices.{NETWORKING}"],
+    causes=[Cause("istio-route-broken", "broken", "{object} {does|do} not route requests as written")],
+    reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io", "secrets"],
 )
 def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     scope = scope_of(cluster)
@@ -54,6 +51,8 @@ def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Remove the fault, or move it to a route that matches a test header.",
     controls=REDUNDANCY,
     requires=[f"kind:virtualservices.{NETWORKING}"],
+    causes=[Cause("istio-fault-left-over", "broken", "{object} {injects|inject} faults into real requests")],
+    reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
 def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
     judge_kinds(scope_of(cluster), judge, request, ["VirtualService"], lambda m: m.code.startswith("fault-injection"))
@@ -68,6 +67,7 @@ def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Correct the policy as the finding describes.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:authorizationpolicies.{SECURITY}"],
+    causes=[Cause("istio-policy-ineffective", "exposed", "{object} {does|do} not control access as written")],
 )
 def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
     judge_kinds(scope_of(cluster), judge, request, ["AuthorizationPolicy", "RequestAuthentication"])
@@ -82,6 +82,7 @@ def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Once all of its callers are in the mesh, give the namespace a PeerAuthentication with mtls.mode: STRICT.",
     controls=TRAFFIC_INTEGRITY,
     requires=[f"kind:peerauthentications.{SECURITY}"],
+    causes=[Cause("istio-accepts-plaintext", "exposed", "{object} {accepts|accept} plaintext from outside the mesh")],
 )
 def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
     """Of several policies at one level, the oldest applies. An exception for single ports counts as intended."""

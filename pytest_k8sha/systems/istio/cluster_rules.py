@@ -16,8 +16,7 @@ from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 
 def _mesh_config_maps(cluster: Cluster) -> list[Object]:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Rule, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.mesh_objects import (
     NETWORKING,
@@ -21,8 +20,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 NO_FAILOVER = Rule(
     "LNT-033",

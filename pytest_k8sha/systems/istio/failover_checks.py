@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, check, labels_of, value_at
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of
@@ -13,8 +12,7 @@ from pytest_k8sha.systems.istio.installation_rules import GATEWAY_PORT, NETWORK
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, spec_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
 
 
 @check(
@@ -26,6 +24,7 @@ if TYPE_CHECKING:
     remedy="Add outlierDetection, and name only regions under failover.",
     controls=REDUNDANCY,
     requires=[f"kind:destinationrules.{NETWORKING}"],
+    causes=[Cause("istio-no-failover", "loss", "{object} cannot fail over to another locality")],
 )
 def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
     judge_kinds(scope_of(cluster), judge, request, ["DestinationRule"])
@@ -40,6 +39,9 @@ def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Give the gateway's Service an external address, and add a Gateway with tls.mode: AUTO_PASSTHROUGH.",
     controls=REDUNDANCY,
     requires=[f"kind:gateways.{NETWORKING}"],
+    causes=[
+        Cause("istio-gateway-unreachable", "broken", "{object} {does|do} not forward requests from other clusters")
+    ],
 )
 def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
     services = cluster.resource("v1", "Service").list(labels=NETWORK)

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Rule, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.destinations import STUB_DOMAIN, locality_setting
 from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, REFUSED, namespace_of, spec_of
@@ -14,8 +13,7 @@ from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, REFUSED
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 NOT_JOINED = Rule(
     "LNT-036",

@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from pytest_k8sha.extension import Scope, name_of, value_at
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule, Scope, name_of, value_at
 
 if TYPE_CHECKING:
+    from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.lint.containers.pods import Pod
-    from pytest_k8sha.rules.workloads.objects import Object
 
 NETWORKING, SECURITY, INSTALL = "networking.istio.io", "security.istio.io", "install.istio.io"
 

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.addons import (
-    NetworkAddon,
-    PolicyEffect,
-    first_spec,
-)
+from pytest_k8sha.extension import NetworkAddon, PolicyEffect
+from pytest_k8sha.rules.tenancy.network.addons import first_spec
 from pytest_k8sha.systems.istio import policy_evaluation
 
 if TYPE_CHECKING:

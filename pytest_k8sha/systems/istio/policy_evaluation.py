@@ -9,9 +9,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
-from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.extension import NotEvaluated, labels_of, name_of, selects
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,

@@ -5,16 +5,21 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, value_at
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.faults.meshes.mesh import VERSION, ClusterFailover, Enrollment, ServiceMesh
+from pytest_k8sha.extension import (
+    ClusterFailover,
+    Enrollment,
+    NotEvaluated,
+    ServiceMesh,
+    is_being_deleted,
+    labels_of,
+    value_at,
+)
+from pytest_k8sha.faults.meshes.mesh import VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.meshes.mesh import MeshService
+    from pytest_k8sha.extension import Cluster, MeshService, Object
 
 NETWORKING, SECURITY = "networking.istio.io/v1beta1", "security.istio.io/v1beta1"
 """Unlike v1, these are also served before Istio 1.22."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import NotEvaluated, check, value_at
+from pytest_k8sha.extension import Cause, NotEvaluated, check, value_at
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
@@ -21,8 +21,7 @@ from pytest_k8sha.systems.kamaji.lint_rules import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 STATE = "status.kubernetesResources.version.status"
 
@@ -52,6 +51,7 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     remedy="Give each control plane its own schema, and keep the credentials of a DataStore in Secrets.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:tenantcontrolplanes.{GROUP}"],
+    causes=[Cause("kamaji-data-exposed", "exposed", "{object} {exposes|expose} the data of a guest cluster")],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, ISOLATION)
@@ -66,6 +66,10 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     remedy="Run two replicas or more, on a DataStore that is ready.",
     controls=REDUNDANCY,
     requires=[f"kind:tenantcontrolplanes.{GROUP}"],
+    causes=[
+        Cause("kamaji-not-working", "broken", "{object} {is|are} not ready, or cannot work as configured"),
+        Cause("kamaji-not-redundant", "maintenance", "{object} {has|have} one replica", code="one-replica"),
+    ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, AVAILABILITY, {CONTROL_PLANE: [_status]})

@@ -5,10 +5,8 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.extension import EnvironmentFailure, GuestModel, value_at
 from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.model import GuestModel
 from pytest_k8sha.systems.kamaji import GROUP, SYSTEM
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Problem, check, name_of, selects, value_at
+from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, scope_of, unmet
@@ -15,8 +15,7 @@ from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:propagationpolicies.{POLICY}"]
 _HAVE_HEALTH = {"Deployment", "StatefulSet", "DaemonSet"}
@@ -90,6 +89,9 @@ def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
     remedy="Correct the policy as the finding describes.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[
+        Cause("karmada-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
+    ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "policy of Karmada")
@@ -104,6 +106,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     remedy="Read status.aggregatedStatus of the binding; it has the error of each cluster.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("karmada-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     if reason := cluster.client.discovery.unavailable.get("cluster.karmada.io/v1alpha1"):
@@ -121,6 +124,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     remedy="Enable Karmada's failover as the finding describes.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("karmada-does-not-fail-over", "loss", "{object} {does|do} not move replicas off a lost cluster")],
 )
 def check_eviction(cluster: Cluster, judge: Judge) -> None:
     """The flags of the controller manager are not on the hub; FLT-FED-003 proves that they are set."""

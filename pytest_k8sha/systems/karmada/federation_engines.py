@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import nonce
-from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, hub_object
+from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
+from pytest_k8sha.extension import HubEngine, NotEvaluated, name_of, nonce
 from pytest_k8sha.systems.karmada.failover import REMEDY
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from pytest_k8sha.disaster_recovery.multicluster.engines import Object
     from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
+    from pytest_k8sha.extension import Object
 
 POLICY, SERVICES = "policy.karmada.io/v1alpha1", "multicluster.x-k8s.io"
 KEEP_ON_HUB = "namespace.karmada.io/skip-auto-propagation"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.extension import Finding, NodeAutoscaler
 from pytest_k8sha.rules.workloads.model import HOST
-from pytest_k8sha.rules.workloads.node_autoscalers import Growth, NodeAutoscaler
+from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.systems.karpenter.node_pools import (
     DISRUPTED,
     DO_NOT_DISRUPT,
@@ -21,7 +21,8 @@ from pytest_k8sha.systems.karpenter.node_pools import (
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from pytest_k8sha.rules.workloads.model import Object, Workload
+    from pytest_k8sha.extension import Object
+    from pytest_k8sha.rules.workloads.model import Workload
 
 USUAL_ZONES = 3
 """A cluster with nodes in this many zones is assumed to use all zones that its NodePools can use."""

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.extension import condition
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.taints import admits
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import check, value_at
+from pytest_k8sha.extension import Cause, check, value_at
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
@@ -13,8 +13,7 @@ from pytest_k8sha.systems.kcp.lint_rules import RULES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}
 
@@ -39,6 +38,15 @@ def _status(obj: Object, _: Scope) -> Iterator[Finding]:
     remedy="Accept permission claims only with a selector, and repair the controllers of pending initializers.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:apibindings.{API_BINDING[0]}"],
+    causes=[
+        Cause("kcp-not-ready", "broken", "{object} {is|are} not ready"),
+        Cause(
+            "kcp-broad-claim",
+            "exposed",
+            "{object} {gives|give} an API provider control of the workspace",
+            code="broad-claim",
+        ),
+    ],
 )
 def check_workspaces(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, RULES, {WORKSPACE: [_status], API_BINDING: [_status]})

@@ -5,16 +5,15 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import LintRules, name_of, value_at
-from pytest_k8sha.rules.lint.declarations import by_kind, lint_rule
+from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.rules.lint.declarations import by_kind
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 _RBAC = "rbac.authorization.k8s.io"
 _WRITING = {"*", "create", "update", "patch"}

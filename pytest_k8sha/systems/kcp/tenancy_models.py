@@ -6,17 +6,15 @@ from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.extension import EnvironmentFailure, GuestModel, UsageError, eventually, value_at
 from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.model import GuestModel
 from pytest_k8sha.systems.kcp import SYSTEM, WORKSPACE
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.spec import PersonaOrder, TenantOrder
+    from pytest_k8sha.clusters.spec import PersonaOrder
+    from pytest_k8sha.extension import TenantOrder
     from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 RBAC = "rbac.authorization.k8s.io"

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, owner_of, value_at
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, AutoscalerProblem, WorkloadOperator
+from pytest_k8sha.extension import WorkloadOperator, labels_of, owner_of, redact_text, value_at
+from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, AutoscalerProblem
 from pytest_k8sha.rules.workloads.scale_to_zero import source_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.workloads.indexes import Indexes
-    from pytest_k8sha.rules.workloads.objects import Object
 
 _KEDA_LABEL = "scaledobject.keda.sh/name"
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object
 
 
 def _scalers(obj: Object) -> list[Object]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, check
+from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.availability.proxy_configuration import judge_files
 from pytest_k8sha.systems.keepalived.text_formats import FORMAT
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
 
 
 @check(
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     why="By default, Keepalived moves an address only when the host or Keepalived itself fails.",
     remedy="Track the proxy with a vrrp_script that has no weight, and use the same router id on all hosts.",
     controls=REDUNDANCY,
+    causes=[Cause("keepalived-misconfigured", "loss", "{object} {does|do} not move the virtual address")],
+    reads=permissions.WORKLOADS,
 )
 def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     warnings = {"nothing-tracked", "weight-without-preemption"}

@@ -10,10 +10,8 @@ from functools import cached_property, lru_cache, reduce
 from operator import or_
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule, TextFormat, formats_in, lint_rule
 from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX
-from pytest_k8sha.rules.lint.text_files import TextFormat
 from pytest_k8sha.systems.keepalived import config
 
 if TYPE_CHECKING:

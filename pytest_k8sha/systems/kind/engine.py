@@ -12,7 +12,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock, commands, processes, wait
-from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, ProgramFailed, ProgramUnavailable, WaitTimeout
+from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.extension import EnvironmentFailure, K8shaError, WaitTimeout
 from pytest_k8sha.systems.kind import frozen_cgroups
 from pytest_k8sha.systems.kind.image_names import full_name
 

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import wait
-from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.extension import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.systems.kind.engine import CONTROL_PLANE
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 from pytest_k8sha.systems.kind.partitions import Partitions

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.extension import K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.systems.kind.image_names import full_name
 
 if TYPE_CHECKING:

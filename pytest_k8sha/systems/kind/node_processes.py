@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import wait
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.extension import EnvironmentFailure
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.kind.engine import Engine

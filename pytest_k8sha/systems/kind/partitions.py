@@ -6,7 +6,7 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import Address
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.extension import EnvironmentFailure
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

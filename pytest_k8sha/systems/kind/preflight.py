@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.base import Prerequisite
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
+from pytest_k8sha.extension import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import command
 from pytest_k8sha.systems.kind.engine import Engine
 

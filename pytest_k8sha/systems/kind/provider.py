@@ -9,19 +9,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Provider
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.core import clock, files, processes, wait
-from pytest_k8sha.core.errors import (
+from pytest_k8sha.core.errors import ProgramFailed, StartFailed
+from pytest_k8sha.extension import (
     EnvironmentFailure,
+    Impact,
     K8shaError,
     NotEvaluated,
-    ProgramFailed,
-    StartFailed,
+    Provider,
     UsageError,
     WaitTimeout,
 )
-from pytest_k8sha.core.model import Impact
 from pytest_k8sha.systems.kind import command, node_image, routes
 from pytest_k8sha.systems.kind.command import Kind
 from pytest_k8sha.systems.kind.engine import CLUSTER_LABEL, CONTROL_PLANE, ENGINES, Engine
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import Faults, Prerequisite, Request
+    from pytest_k8sha.extension import Object
 
 MARK_FILE = "kind.json"
 """Written, and synced to the disk, before a cluster is made: what `delete` may remove."""

@@ -6,13 +6,13 @@ from ipaddress import ip_network
 from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.extension import UsageError
 from pytest_k8sha.systems.kind.engine import Engine
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Object
 
 
 def connect(engine: str, first: Sequence[Object], second: Sequence[Object]) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
-from pytest_k8sha.rules.workloads.operators import WorkloadOperator, WorkloadScaler
+from pytest_k8sha.extension import WorkloadOperator, annotations_of, labels_of
+from pytest_k8sha.rules.workloads.operators import WorkloadScaler
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload

@@ -1,6 +1,6 @@
 """The Kong Ingress Controller."""
 
-from pytest_k8sha.rules.workloads.ingresses import IngressController
+from pytest_k8sha.extension import IngressController
 
 INGRESS_CONTROLLERS = [
     IngressController("ingress-controllers.konghq.com/kong", service_labels="app.kubernetes.io/name=kong")

@@ -5,18 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, LintRules, Rule, lint_rule, name_of, value_at
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.network_rules import RANGES, range_mistakes
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 CONTROL_PLANE = Rule(
     "LNT-056",

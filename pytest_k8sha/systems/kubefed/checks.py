@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Problem, check, condition, value_at
+from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
 from pytest_k8sha.suites.failover.federation_objects import NoStatus, judge_objects, unmet
 from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 CORE = "core.kubefed.io"
 REQUIRES = [f"kind:kubefedclusters.{CORE}"]
@@ -60,6 +59,9 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     remedy="Correct the object as the finding describes.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[
+        Cause("kubefed-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
+    ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "federated object")
@@ -74,6 +76,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     remedy="Read the events of the federated object; they have the error of each cluster.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("kubefed-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     rules = {(CORE, "KubeFedCluster"): _member} | {(TYPES, kind): _propagation for kind in KINDS}

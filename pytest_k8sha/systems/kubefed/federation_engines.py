@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, ClassVar
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
-from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, hub_object
+from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
+from pytest_k8sha.extension import HubEngine, annotations_of, name_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from pytest_k8sha.disaster_recovery.multicluster.engines import Object
     from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
+    from pytest_k8sha.extension import Object
 
 TYPES = "types.kubefed.io/v1beta1"
 

@@ -12,8 +12,7 @@ from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FA
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 TYPES, SCHEDULING, PREFERENCE = "types.kubefed.io", "scheduling.kubefed.io", "ReplicaSchedulingPreference"
 SCALABLE = ("FederatedDeployment", "FederatedReplicaSet")

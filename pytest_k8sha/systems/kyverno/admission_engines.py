@@ -5,13 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS
-from pytest_k8sha.rules.tenancy.policy_engines import AdmissionEngine, EngineRule, matches_namespace
+from pytest_k8sha.rules.tenancy.policy_engines import EngineRule, matches_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import AdmissionEngine, Kind, Object
 
 GROUP = "kyverno.io"
 _OPPOSITES = {"In": "NotIn", "NotIn": "In", "Exists": "DoesNotExist", "DoesNotExist": "Exists"}

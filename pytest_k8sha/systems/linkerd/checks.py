@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_terminated, labels_of, name_of, value_at
-from pytest_k8sha.extension import Problem, Scope, check, redact_text
+from pytest_k8sha.clusters.kube.objects import is_terminated
+from pytest_k8sha.extension import Cause, Problem, Scope, check, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.storage import report_problems
@@ -18,8 +18,7 @@ from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TA
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"
 REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"
@@ -39,6 +38,13 @@ def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
     remedy="Make the Server, its pods and its authorizations agree.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:servers.{GROUP}"],
+    causes=[
+        Cause(
+            "linkerd-policy-not-applied",
+            "exposed",
+            "{object} {does|do} not apply to the intended pods, ports or clients",
+        )
+    ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
@@ -91,6 +97,7 @@ def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
     remedy="Correct the backends and the parent of the route.",
     controls=REDUNDANCY,
     requires=["kind:serviceprofiles.linkerd.io"],
+    causes=[Cause("linkerd-route-broken", "broken", "{object} {does|do} not route requests as written")],
 )
 def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
     scope = Scope(cluster.snapshot.of_kind)
@@ -128,6 +135,7 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
     remedy="Run `linkerd multicluster check`, and read the log of the Link's mirror controller.",
     controls=NETWORK_CONTROLS,
     requires=[f"kind:links.{links.GROUP}"],
+    causes=[Cause("linkerd-mirror-broken", "loss", "{object} cannot carry traffic to another cluster")],
 )
 def check_links(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)

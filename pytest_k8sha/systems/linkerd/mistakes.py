@@ -1,6 +1,6 @@
 """The rules of ``k8sha lint`` for Linkerd."""
 
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule
 
 REJECTED = Rule(
     "LNT-040",

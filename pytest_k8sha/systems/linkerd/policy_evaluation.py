@@ -9,9 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import NotEvaluated, labels_of, name_of, redact_text
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,

@@ -6,8 +6,7 @@ from collections import Counter
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
@@ -16,8 +15,7 @@ from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 ANNOTATED = (("", "Namespace"), ("", "Pod"), ("apps", "Deployment"), ("apps", "StatefulSet"), ("apps", "DaemonSet"))
 

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, labels_of, value_at
 from pytest_k8sha.clusters.kube.patches import merge
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.faults.meshes.mesh import ClusterFailover, Enrollment, ServiceMesh
+from pytest_k8sha.extension import (
+    ClusterFailover,
+    Enrollment,
+    NotEvaluated,
+    ServiceMesh,
+    is_being_deleted,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.systems.linkerd.policy_evaluation import GROUP, has_proxy
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.meshes.mesh import MeshService
+    from pytest_k8sha.extension import Cluster, MeshService, Object
 
 INJECT, COMPONENT = "linkerd.io/inject", "linkerd.io/control-plane-component"
 CONTAINERS = {"destination": ("destination", "policy"), "identity": ("identity",)}

@@ -13,8 +13,7 @@ from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 SPLIT, PROFILE, ROUTE = ("split.smi-spec.io", "TrafficSplit"), ("linkerd.io", "ServiceProfile"), (GROUP, "HTTPRoute")
 _SERVICE_HOST = re.compile(r"([^.]+)\.([^.]+)\.svc\.[^:]+(?::(\d+))?")

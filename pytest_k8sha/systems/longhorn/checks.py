@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, resource_check
+from pytest_k8sha.extension import Cause, Problem, resource_check
+from pytest_k8sha.rules.workloads.resource_checks import combine
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.fixes import fix_replicas
@@ -12,7 +13,7 @@ from pytest_k8sha.systems.longhorn.fixes import fix_replicas
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Object
 
 
 def _volume_problems(volume: Object) -> Iterator[str]:
@@ -53,6 +54,7 @@ LONGHORN = (_VOLUMES,)
     all_namespaces=True,
     needs_status=True,
     fix=fix_replicas,
+    causes=[Cause("longhorn-volume-degraded", "loss", "{object} {has|have} too few healthy replicas")],
 )
 def check_volumes(volume: Object) -> list[Problem]:
     return combine(_VOLUMES.wrong(volume), _VOLUMES.remedy)

@@ -5,15 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
-from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.extension import Fix, condition, name_of, value_at
 from pytest_k8sha.suites.availability.storage import COPIES
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION, LINKED_CLONE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.workloads.objects import Object
-    from pytest_k8sha.rules.workloads.resource_checks import Problem
+    from pytest_k8sha.extension import Cluster, Object, Problem
 
 MIN_FREE = 0.25
 """The share of a disk that must stay free: the default of the setting ``storage-minimal-available-percentage``."""

@@ -12,8 +12,7 @@ from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"
 REPLACED = {

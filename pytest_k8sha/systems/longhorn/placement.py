@@ -5,19 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.resource_checks import Problem
+from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, name_of, value_at
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, report_problems
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 SHARE_NODES = "replica-soft-anti-affinity"
 """The setting that lets the replicas of a volume share a node."""
@@ -34,6 +29,9 @@ _REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds 
     remedy="Provide a node with free space for each replica, and turn off the soft anti-affinity for nodes.",
     controls=REDUNDANCY_CONTROLS,
     requires=["kind:replicas.longhorn.io"],
+    causes=[
+        Cause("longhorn-replicas-not-spread", "loss", "{object} {does|do} not keep replicas on separate nodes or zones")
+    ],
 )
 def check_placement(cluster: Cluster, judge: Judge) -> None:
     volumes = cluster.snapshot.current(API_VERSION, "Volume")

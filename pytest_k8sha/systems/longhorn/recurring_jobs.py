@@ -8,11 +8,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
-from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import (
+    ApiError,
+    Cause,
+    Finding,
+    K8shaError,
+    NotEvaluated,
+    check,
+    labels_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
@@ -20,9 +26,7 @@ from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 
 API_VERSION = "longhorn.io/v1beta2"
@@ -61,6 +65,7 @@ JOB, GROUP, ENABLED = "recurring-job.longhorn.io/", "recurring-job-group.longhor
     remedy="Give the volume the label of a job, or of a group, that makes backups.",
     controls=BACKUP_CONTROLS,
     requires=["kind:recurringjobs.longhorn.io"],
+    causes=[Cause("longhorn-volume-not-backed-up", "loss", "{object} {is|are} not backed up on schedule")],
 )
 def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     """Checks every Longhorn volume. Raises `NotEvaluated` without a volume, and on a cluster without Longhorn."""

@@ -1,5 +1,5 @@
 """Longhorn runs an instance manager on each node, and removes its PodDisruptionBudget once a drain is safe."""
 
-from pytest_k8sha.rules.workloads.operators import WorkloadOperator
+from pytest_k8sha.extension import WorkloadOperator
 
 WORKLOAD_OPERATORS = [WorkloadOperator(node_agents=(("longhorn.io", "InstanceManager"),))]

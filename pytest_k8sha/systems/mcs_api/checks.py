@@ -9,22 +9,18 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject, duplicates
-from pytest_k8sha.core.errors import NotEvaluated, TransportError, WaitTimeout
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.wait import at_once, eventually
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.core.wait import at_once
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, WaitTimeout, check, eventually, redact_text
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 
 GROUP = "multicluster.x-k8s.io"
@@ -143,6 +139,7 @@ def _identity(cluster: Cluster) -> str:
     why="An export that is refused, or that conflicts with another cluster's, serves no request there.",
     remedy="See the conditions of the ServiceExport, and make the Service identical in all clusters that export it.",
     controls=NETWORK_CONTROLS,
+    causes=[Cause("service-export-fails", "broken", "{object} {is|are} not exported correctly")],
 )
 def check_exports(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     judge_exports(judge, look(fleet_overview, federation_plan))
@@ -184,6 +181,9 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
     why="An import that still names a lost cluster sends a part of all requests there.",
     remedy="Check the controller of the Multi-Cluster Services API in the cluster that the finding names.",
     controls=NETWORK_CONTROLS,
+    causes=[
+        Cause("service-import-differs", "broken", "{object} {does|do} not list the clusters that export the service")
+    ],
 )
 def check_imports(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     judge_imports(judge, fleet_overview, federation_plan)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.address_ranges import AddressRange, RangeSource
+from pytest_k8sha.extension import AddressRange, RangeSource, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.address_ranges import Object, Reader
+    from pytest_k8sha.extension import Object
+    from pytest_k8sha.rules.address_ranges import Reader
 
 GROUP = "metallb.io"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, Scope, check, value_at
+from pytest_k8sha.extension import Cause, FieldPath, Scope, check, value_at
 from pytest_k8sha.rules.lint.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
@@ -25,6 +25,12 @@ if TYPE_CHECKING:
     remedy="Select each pool in an L2Advertisement or BGPAdvertisement, and keep the pools apart.",
     controls=NETWORK_CONTROLS,
     requires=[f"kind:ipaddresspools.{GROUP}"],
+    causes=[
+        Cause(
+            "metallb-address-unusable", "broken", "{object} {has|have} addresses that MetalLB cannot assign or announce"
+        )
+    ],
+    reads=["daemonsets.apps"],
 )
 def check_pools(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)

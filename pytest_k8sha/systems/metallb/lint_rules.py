@@ -24,8 +24,7 @@ from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")
 

@@ -8,10 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
-from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
-from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.writes import Outcome, Record
+from pytest_k8sha.extension import Inconclusive, Outcome, Record, RequestError, WaitTimeout, eventually, nonce
 from pytest_k8sha.suites.availability.store_server_loss import REQUEST_TIMEOUT
 from pytest_k8sha.systems.minio.client import ALIAS
 from pytest_k8sha.systems.minio.discovery import discover
@@ -19,8 +16,7 @@ from pytest_k8sha.systems.minio.discovery import discover
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.model import ObjectRef
+    from pytest_k8sha.extension import Cluster, ObjectRef
     from pytest_k8sha.systems.minio.client import Client
     from pytest_k8sha.systems.minio.discovery import Minio
 

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, resource_check
+from pytest_k8sha.extension import Cause, Problem, resource_check
+from pytest_k8sha.rules.workloads.resource_checks import combine
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.minio.server_loss import check_server_loss
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Object
 
 MIN_SERVERS = 4
 """Servers per pool. With four, an erasure set still accepts writes after losing one."""
@@ -56,6 +57,7 @@ MINIO = (_TENANTS,)
     rule=_TENANTS.rule,
     all_namespaces=True,
     needs_status=True,
+    causes=[Cause("minio-not-redundant", "loss", "{object} {has|have} too few servers or offline drives")],
 )
 def check_tenants(tenant: Object) -> list[Problem]:
     return combine(_TENANTS.wrong(tenant), _TENANTS.remedy)

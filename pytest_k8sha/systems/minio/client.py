@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.execute import Executed, execute
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 SCRIPT = r"""
 command -v mc > /dev/null || exit 127

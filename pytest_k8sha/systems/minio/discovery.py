@@ -7,9 +7,8 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_terminated, name_of, owner_of, value_at
-from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.clusters.kube.objects import is_terminated
+from pytest_k8sha.extension import Inconclusive, K8shaError, ObjectRef, is_being_deleted, name_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.pod_access import Route, route_to
 from pytest_k8sha.systems.minio.client import ALIAS, Client
@@ -18,8 +17,7 @@ from pytest_k8sha.systems.minio.layout import Layout
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.extension import Cluster, Object
 
 DEFAULT_PORT = 9000
 _SERVER_COMMAND = re.compile(r"\bminio\s+(?:-\S+\s+(?:[^-\s]\S*\s+)?)*server\b")

@@ -5,17 +5,13 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
-from pytest_k8sha.rules.lint.system_rules import Image, LintRules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Container, Finding, Object, Scope
 
 _SERVER = Image(repositories=("minio/minio", "quay.io/minio/minio"), programs=("mc",), variables=r"(MINIO|MC)_\w+")
 _CLIENT = Image(repositories=("minio/mc", "quay.io/minio/mc"), programs=("mc",))

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.extension import Cause, Inconclusive, K8shaError, NotEvaluated, check
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.ledger import Ledger
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.workloads.pod_access import temporary_volume
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 from pytest_k8sha.suites.availability.store_server_loss import RESTART_TIMEOUT, Remedies, ServerLossTrial
@@ -18,9 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.systems.minio.discovery import Minio
 
 REMEDIES = Remedies(
@@ -41,6 +39,9 @@ REMEDIES = Remedies(
     remedy="Run four or more servers as one deployment, each with its own claim and the default parity.",
     controls=RECOVERY,
     requires=["nodes:real"],
+    causes=[
+        Cause("minio-loses-objects", "loss", "{object} {does|do} not keep every object available when a server is lost")
+    ],
 )
 def check_server_loss(
     cluster: Cluster, namespaces: list[str], demands: Mapping[str, TrialThreshold], private_folder: Path, judge: Judge

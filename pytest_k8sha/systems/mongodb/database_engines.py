@@ -1,6 +1,6 @@
 """Registers MongoDB for discovery by process."""
 
-from pytest_k8sha.disaster_recovery.databases.engine import Engine
+from pytest_k8sha.extension import Engine
 from pytest_k8sha.systems.mongodb.dumps import MongoDatabase
 from pytest_k8sha.systems.mongodb.session import MongoSession
 from pytest_k8sha.systems.mongodb.transports import PORT

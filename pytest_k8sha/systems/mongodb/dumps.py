@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.disaster_recovery.databases.engine import Server
+    from pytest_k8sha.extension import Server
 
 _FIND_ROOT = r"""
 first=$(find "$DUMP" -mindepth 2 -type f \( -name '*.metadata.json' -o -name '*.metadata.json.gz' \) | head -n 1)

@@ -5,17 +5,16 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule, value_at
+from pytest_k8sha.extension import Image, LintRules, lint_rule, value_at
 from pytest_k8sha.rules.lint.containers.kubectl import allows, granted_rules
 from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
-from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
+from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.extension import Container, Finding
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")
 SIDECAR = "cvallance/mongo-k8s-sidecar"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.databases.engine import Replication
+from pytest_k8sha.extension import Replication
 
 if TYPE_CHECKING:
     from pytest_k8sha.systems.mongodb.transports import Document

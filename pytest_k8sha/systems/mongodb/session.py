@@ -5,16 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.databases.client_session import RECONNECT_DELAY
-from pytest_k8sha.disaster_recovery.databases.engine import Status
-from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.extension import Inconclusive, Record, SqlRefused, Status
 from pytest_k8sha.systems.mongodb import replica_set
 from pytest_k8sha.systems.mongodb.transports import open_transport
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.engine import Replication, Server
+    from pytest_k8sha.extension import Replication, Server
     from pytest_k8sha.systems.mongodb.transports import Document, Transport
 
 DATABASE = "k8sha"

@@ -10,15 +10,14 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.forward import Forward
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
-from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError
 from pytest_k8sha.disaster_recovery.databases.client_session import CONNECT_TIMEOUT, ClientSession
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import ApiError, Inconclusive, RequestError, SqlRefused
 
 if TYPE_CHECKING:
     from pymongo import MongoClient
 
     from pytest_k8sha.clusters.kube.exec_session import ExecSession
-    from pytest_k8sha.disaster_recovery.databases.engine import Server
+    from pytest_k8sha.extension import Server
 
 Document = dict[str, Any]
 

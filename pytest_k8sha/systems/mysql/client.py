@@ -6,13 +6,12 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import Inconclusive, SqlRefused
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.exec_session import ExecSession
-    from pytest_k8sha.disaster_recovery.databases.engine import Server
+    from pytest_k8sha.extension import Server
 
 FIND_CLIENT = r"""
 client=$(command -v mariadb || command -v mysql) || exit 127

@@ -1,6 +1,6 @@
 """Registers MySQL, which includes MariaDB and Percona Server."""
 
-from pytest_k8sha.disaster_recovery.databases.engine import Engine
+from pytest_k8sha.extension import Engine
 from pytest_k8sha.systems.mysql.dumps import MysqlDatabase
 from pytest_k8sha.systems.mysql.session import connect
 

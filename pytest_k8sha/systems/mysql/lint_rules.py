@@ -6,16 +6,15 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule
+from pytest_k8sha.extension import Image, LintRules, lint_rule
 from pytest_k8sha.rules.lint.containers.servers import has_unseen_init_scripts
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
-from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, server_of
+from pytest_k8sha.rules.lint.system_rules import Dump, Server, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.extension import Container, Finding
 
 RENAMED = {"mysql": "mariadb", "mysqladmin": "mariadb-admin", "mysqldump": "mariadb-dump", "mysqld": "mariadbd"}
 """The names that MariaDB's image has dropped since 11.0."""

@@ -7,8 +7,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.disaster_recovery.databases.engine import Replication, Status
+from pytest_k8sha.extension import Inconclusive, Replication, Status
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

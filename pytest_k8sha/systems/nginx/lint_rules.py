@@ -8,15 +8,13 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import LintRules, annotations_of, lint_rule, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, lint_rule, value_at
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
+    from pytest_k8sha.rules.lint.containers.pods import Pod
 
 CLOSED_PORT = Rule(
     "LNT-037",

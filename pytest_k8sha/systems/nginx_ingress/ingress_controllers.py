@@ -3,7 +3,7 @@
 https://docs.nginx.com/nginx-ingress-controller/configuration/ingress-resources/basic-configuration/
 """
 
-from pytest_k8sha.rules.workloads.ingresses import IngressController
+from pytest_k8sha.extension import IngressController
 
 CONTROLLER = "nginx.org/ingress-controller"
 

@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Problem, check, value_at
+from pytest_k8sha.extension import Cause, Problem, check, value_at
 from pytest_k8sha.suites.failover.federation_objects import judge_objects, unmet
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, RULES, WORK
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:placements.{CLUSTER}"]
 
@@ -48,6 +47,7 @@ _STATUS_RULES = {
     remedy="Correct the object as the finding describes.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("ocm-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Placement or work")
@@ -62,6 +62,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     remedy="Read the conditions of the object, and the log of the cluster's klusterlet.",
     controls=CHANGE_CONTROLS,
     requires=REQUIRES,
+    causes=[Cause("ocm-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, _STATUS_RULES, "ManagedCluster, Placement or work")

@@ -11,8 +11,7 @@ from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 CLUSTER, WORK = "cluster.open-cluster-management.io", "work.open-cluster-management.io"
 LOST = (f"{CLUSTER}/unreachable", f"{CLUSTER}/unavailable")

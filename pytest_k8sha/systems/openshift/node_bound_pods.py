@@ -1,7 +1,6 @@
 """The guard pods, whose PodDisruptionBudgets let a drain take only one control plane node at a time."""
 
-from pytest_k8sha.clusters.kube.objects import labels_of, owner_of
-from pytest_k8sha.clusters.kube.resources import Object
+from pytest_k8sha.extension import Object, labels_of, owner_of
 from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
 
 

@@ -1,6 +1,7 @@
 """The kinds of OVN-Kubernetes that can override NetworkPolicies."""
 
-from pytest_k8sha.rules.tenancy.network.addons import EGRESS_FIREWALL, FIREWALL, NetworkAddon
+from pytest_k8sha.extension import NetworkAddon
+from pytest_k8sha.rules.tenancy.network.addons import EGRESS_FIREWALL, FIREWALL
 
 NETWORK_ADDONS = [
     NetworkAddon(

@@ -5,17 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import SystemAbsent
-from pytest_k8sha.extension import ObjectRef, Scope, check, value_at
+from pytest_k8sha.extension import Cause, ObjectRef, Problem, Scope, check, value_at
 from pytest_k8sha.rules.tenancy.admission_rules import API
-from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule
+from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 
 @check(
@@ -28,6 +27,8 @@ if TYPE_CHECKING:
     remedy="Change the values of Polaris's chart as the finding describes.",
     controls=controls.ADMISSION_POLICY,
     requires=["kind:validatingwebhookconfigurations.admissionregistration.k8s.io"],
+    causes=[Cause("polaris-admits", "exposed", "{object} {lets|let} tenants get past Polaris")],
+    reads=["validatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
 def check_webhook(judge: Judge, cluster: Cluster) -> None:
     """Polaris has no API of its own, and is recognized by the name of its webhook."""

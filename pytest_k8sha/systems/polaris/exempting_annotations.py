@@ -1,6 +1,6 @@
 """The annotation with which a workload exempts itself from all checks of Polaris."""
 
-from pytest_k8sha.core.add_ons import ExemptingAnnotation
+from pytest_k8sha.extension import ExemptingAnnotation
 from pytest_k8sha.systems.polaris import WEBHOOK
 
 EXEMPT = ExemptingAnnotation(

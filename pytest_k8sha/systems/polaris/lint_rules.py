@@ -17,9 +17,8 @@ from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, File, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Container, Finding, Object, Scope
+    from pytest_k8sha.rules.lint.containers.pods import File
 
 SEVERITIES = ("danger", "warning", "ignore")
 ISOLATING = {

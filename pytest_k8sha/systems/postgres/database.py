@@ -11,8 +11,9 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases import operators
-from pytest_k8sha.disaster_recovery.databases.engine import Engine, Login
+from pytest_k8sha.disaster_recovery.databases.engine import Login
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
+from pytest_k8sha.extension import Engine
 from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
@@ -24,13 +25,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
     from contextlib import AbstractContextManager
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.disaster_recovery.databases.engine import Replication, Server, Status
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
-    from pytest_k8sha.faults.probes.writes import Outcome, Record
+    from pytest_k8sha.extension import Cluster, Object, Outcome, Record, Replication, Server, Status
 
 
 @dataclass(frozen=True)

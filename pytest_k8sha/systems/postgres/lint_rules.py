@@ -6,17 +6,16 @@ import re
 from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import lint_rule
+from pytest_k8sha.extension import Image, LintRules, lint_rule
 from pytest_k8sha.rules.lint.containers.pods import NEWEST
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
-from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks, server_of
+from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.extension import Container, Finding
     from pytest_k8sha.rules.lint.containers.shell import Command
 
 PROGRAMS = ("psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_basebackup", "pg_isready")

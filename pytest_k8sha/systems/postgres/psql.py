@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.databases.client_session import LOGIN_REMEDY, ClientSession
 from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import Inconclusive, SqlRefused
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client

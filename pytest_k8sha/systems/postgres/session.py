@@ -7,15 +7,14 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.databases.engine import Replication, Status
-from pytest_k8sha.faults.probes.stores import SqlRefused, SqlStore
+from pytest_k8sha.extension import Replication, SqlRefused, Status
+from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.systems.postgres.psql import Psql
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pytest_k8sha.disaster_recovery.databases.engine import Server
-    from pytest_k8sha.faults.probes.writes import Record
+    from pytest_k8sha.extension import Record, Server
 
 TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
 """The current timeline, as eight hexadecimal digits. Each promotion starts a higher one, and a server writes to only

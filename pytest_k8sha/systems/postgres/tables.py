@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import SqlRefused
 from pytest_k8sha.systems.postgres.transactions import WRAPAROUND, Transactions
 
 if TYPE_CHECKING:

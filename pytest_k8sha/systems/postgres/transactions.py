@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import SqlRefused
 
 if TYPE_CHECKING:
     from collections.abc import Collection

@@ -12,8 +12,7 @@ from pytest_k8sha.systems.prometheus.mistakes import ALWAYS, EMPTY_LABEL, NEVER,
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import FieldPath, Finding
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import FieldPath, Finding, Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
     from pytest_k8sha.systems.prometheus.series import Series
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Problem, Scope, check, condition, resource_check
+from pytest_k8sha.extension import Cause, Problem, Scope, check, condition, resource_check
 from pytest_k8sha.rules.lint.engine.finding import severity_of
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP
@@ -14,8 +14,7 @@ from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from pytest_k8sha.extension import Cluster, Finding, Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
 
@@ -76,6 +75,9 @@ def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> No
     remedy="Correct the rule as the finding describes; k8sha lint finds the same mistakes in the manifest.",
     controls=CONTROLS,
     requires=[f"kind:prometheusrules.{GROUP}"],
+    causes=[
+        Cause("prometheus-rule-cannot-fire", "broken", "{object} {has|have} rules that are invalid or can never fire")
+    ],
 )
 def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     from pytest_k8sha.systems.prometheus import operator_rules  # loads the PromQL parser
@@ -98,6 +100,7 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     remedy="Make the labels, selectors and port names agree.",
     controls=CONTROLS,
     requires=[f"kind:prometheuses.{GROUP}"],
+    causes=[Cause("prometheus-object-unused", "hygiene", "{object} {has|have} no effect on any Prometheus")],
 )
 def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     from pytest_k8sha.systems.prometheus import operator_rules
@@ -128,6 +131,7 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     why="No alert fires while the only replica is down, and a new pod without a volume has no history.",
     remedy="Set spec.replicas to 2, and add spec.storage.volumeClaimTemplate.",
     controls=CONTROLS,
+    causes=[Cause("prometheus-not-redundant", "loss", "{object} {does|do} not survive the loss of a pod")],
 )
 def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     spec = prometheus.get("spec") or {}
@@ -152,6 +156,7 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     remedy="See the conditions of the object, and the log of the operator.",
     controls=CONTROLS,
     requires=[f"kind:prometheuses.{GROUP}"],
+    causes=[Cause("prometheus-cannot-alert", "broken", "{object} cannot be relied on to send alerts")],
 )
 def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     from pytest_k8sha.systems.prometheus import operator_rules

@@ -12,8 +12,7 @@ from urllib.parse import urlencode, urlsplit
 import promql_parser as ast
 
 from pytest_k8sha.core import clock, http_request
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.extension import Inconclusive, redact_text
 from pytest_k8sha.faults.probes.metric_sources import ClusterAges, LoadedRule, MetricSample, MissingSeries
 from pytest_k8sha.systems.prometheus import promql
 from pytest_k8sha.systems.prometheus.series_search import SeriesSearch

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat
-from pytest_k8sha.rules.lint.declarations import formats_in, lint_rule
+from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 from pytest_k8sha.systems.prometheus.mistakes import (
     ALWAYS,

@@ -13,9 +13,7 @@ from pytest_k8sha.systems.prometheus import promql
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import FieldPath, Finding, Object, Rule
 
 _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
     "list": ("a list", lambda value: isinstance(value, list)),

@@ -21,8 +21,7 @@ from pytest_k8sha.systems.prometheus.mistakes import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 _KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")
 

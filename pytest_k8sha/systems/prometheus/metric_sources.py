@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.errors import FileProblem
 from pytest_k8sha.core.yaml_io.documents import parse_file
-from pytest_k8sha.faults.probes.metric_sources import DeclaredRule, MetricSource
+from pytest_k8sha.extension import FileProblems, MetricSource, ObjectRef
+from pytest_k8sha.faults.probes.metric_sources import DeclaredRule
 from pytest_k8sha.rules.system_checks import lacks_system
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.systems.prometheus import GROUP, promql
 from pytest_k8sha.systems.prometheus.client import Client
 from pytest_k8sha.systems.prometheus.fields import mappings
@@ -17,7 +18,7 @@ from pytest_k8sha.systems.prometheus.series import MIRRORED
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 
 def _query_problem(query: str) -> str:
@@ -55,7 +56,8 @@ def _declared(source: str, document: Any) -> list[DeclaredRule]:
 def _rules_in_file(path: Path) -> list[DeclaredRule]:
     problems: list[FileProblem] = []
     documents = [document for document, _ in parse_file(path, problems) if isinstance(document, dict)]
-    rules = [rule for document in documents for rule in _declared(f"file {path.name}", document.get("spec", document))]
+    source = Subject(ObjectRef.for_name(f"file {path.name}"))
+    rules = [rule for document in documents for rule in _declared(source, document.get("spec", document))]
     if problems or not rules:
         raise FileProblems(problems or [FileProblem(str(path), 0, "", "has neither rule groups nor a PrometheusRule")])
     return rules
@@ -65,7 +67,7 @@ def _rules_on_cluster(cluster: Cluster) -> list[DeclaredRule]:
     if lacks_system(cluster.capabilities, [GROUP]):
         return []
     objects = cluster.resource(f"{GROUP}/v1", "PrometheusRule").list()
-    return [rule for obj in objects for rule in _declared(subject(obj), obj.get("spec"))]
+    return [rule for obj in objects for rule in _declared(Subject(obj), obj.get("spec"))]
 
 
 PROMETHEUS = MetricSource("prometheus", Client, _query_problem, _selector_problem, _rules_in_file, _rules_on_cluster)

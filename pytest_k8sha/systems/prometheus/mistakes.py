@@ -2,7 +2,7 @@
 
 import re
 
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule
 
 OTHER_CLUSTER = re.compile(r"[\w.-]+\.svc\.[\w.-]+\.global(?=:|$)")
 """The name of a Service in another cluster, which only a DNS server with a custom zone resolves."""

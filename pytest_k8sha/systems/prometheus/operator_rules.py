@@ -13,8 +13,7 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 SELECTED_BY = {
     "PrometheusRule": ("rule", ("Prometheus", "ThanosRuler")),

@@ -17,8 +17,7 @@ from pytest_k8sha.systems.prometheus.rule_context import context_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import FieldPath, Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import FieldPath, Finding, Object, Scope
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
 
 LOOKBACK = 300

@@ -14,8 +14,7 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import FieldPath, Finding
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import FieldPath, Finding, Object
 
 ACTIONS = ("replace", "hashmod", "lowercase", "uppercase", "keepequal", "dropequal")
 """The relabeling actions that need a target label."""

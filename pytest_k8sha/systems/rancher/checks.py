@@ -8,11 +8,20 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import format_quantity, is_quantity, parse
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
-from pytest_k8sha.rules.workloads.resource_checks import Problem, ResourceRule, resource_check
+from pytest_k8sha.extension import (
+    Cause,
+    Problem,
+    annotations_of,
+    check,
+    is_being_deleted,
+    labels_of,
+    name_of,
+    redact_text,
+    resource_check,
+    value_at,
+)
+from pytest_k8sha.rules.workloads.resource_checks import ResourceRule
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.rancher import API_VERSION, GROUP, QUOTA_LABEL
@@ -22,9 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 LOCAL = "local"
 """The cluster on which Rancher runs. It holds the Projects of all clusters."""
@@ -58,6 +65,7 @@ def amounts(limit: Object | None) -> dict[str, Fraction]:
     remedy="Set the same resources in spec.resourceQuota and spec.namespaceDefaultResourceQuota, with the larger "
     "amount in the first.",
     controls=controls.CAPACITY,
+    causes=[Cause("rancher-quota-invalid", "broken", "{object} {has|have} an invalid quota")],
 )
 def check_project(project: Object) -> Iterator[Problem]:
     for field in (TOTAL, SHARE):
@@ -101,6 +109,7 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
     remedy="Change the project, or the namespace's annotations; Rancher reverts changes to its ResourceQuota.",
     controls=controls.CAPACITY,
     requires=[f"api:{GROUP}"],
+    causes=[Cause("rancher-quota-not-applied", "exposed", "{object} {is|are} not within the quota of a project")],
 )
 def check_namespaces(judge: Judge, cluster: Cluster) -> None:
     """Compares the namespaces with their Projects only on the cluster that has them."""

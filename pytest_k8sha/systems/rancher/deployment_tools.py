@@ -1,7 +1,6 @@
 """Names the project from which Rancher generates a ResourceQuota or LimitRange."""
 
-from pytest_k8sha.clusters.kube.changes import DeploymentTool
-from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.extension import DeploymentTool, labels_of
 from pytest_k8sha.systems.rancher import QUOTA_LABEL
 
 DEPLOYMENT_TOOLS = [

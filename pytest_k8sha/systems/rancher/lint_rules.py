@@ -12,8 +12,7 @@ from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 _SUBJECTS = (("userName", "userPrincipalName"), ("groupName", "groupPrincipalName"), ("serviceAccount",))
 

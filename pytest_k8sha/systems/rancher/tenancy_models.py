@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.extension import annotations_of, labels_of, value_at
 from pytest_k8sha.rules.tenancy import rbac_rules, template
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.rancher import API_VERSION, QUOTA_LABEL, SYSTEM
@@ -14,8 +14,7 @@ from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
+    from pytest_k8sha.extension import Object, Tenant
 
 MEMBER = "ProjectRoleTemplateBinding"
 CREATOR = "field.cattle.io/creatorId"

@@ -6,14 +6,12 @@ import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.disaster_recovery.databases.client_session import ClientSession
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import Inconclusive, K8shaError, SqlRefused
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.exec_session import ExecSession
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.databases.engine import Server
+    from pytest_k8sha.extension import Object, Server
 
 LOGIN = r"""
 variable=${1:-} files=${2:-}

@@ -9,12 +9,10 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
-from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
-from pytest_k8sha.faults.probes.stores import SqlRefused
+from pytest_k8sha.extension import K8shaError, Server, SqlRefused
 from pytest_k8sha.systems.redis import dumps
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
@@ -24,7 +22,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.disaster_recovery.databases.engine import Replication
+    from pytest_k8sha.extension import Replication
 
 _TEMPORARY_VOLUMES = frozenset({"name", "emptyDir", "configMap", "secret", "projected", "downwardAPI"})
 

@@ -2,8 +2,7 @@
 
 import re
 
-from pytest_k8sha.clusters.kube.resources import Object
-from pytest_k8sha.disaster_recovery.databases.engine import Engine, Status
+from pytest_k8sha.extension import Engine, Object, Status
 from pytest_k8sha.systems.redis.database import RedisDatabase
 from pytest_k8sha.systems.redis.session import RedisSession
 

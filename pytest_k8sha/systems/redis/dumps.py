@@ -8,7 +8,6 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     INCOMPLETE,
     UNSUPPORTED,
@@ -16,6 +15,7 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
     Table,
     sample_width,
 )
+from pytest_k8sha.extension import nonce
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

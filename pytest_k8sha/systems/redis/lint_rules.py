@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.system_rules import Dump, Image, LintRules, Server, base_lacks
+from pytest_k8sha.extension import Image, LintRules
+from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.extension import Container
 
 REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
 

@@ -5,15 +5,12 @@ from __future__ import annotations
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.disaster_recovery.databases.engine import Replication, Status
-from pytest_k8sha.faults.probes.stores import SqlRefused
-from pytest_k8sha.faults.probes.writes import Record
+from pytest_k8sha.extension import Inconclusive, K8shaError, Record, Replication, SqlRefused, Status
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.slots import Shard
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.databases.engine import Server
+    from pytest_k8sha.extension import Server
 
 WAIT_MILLISECONDS = 1000
 

@@ -5,11 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import seconds
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, redact_text
 from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage, judge_all, report_problems
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
 from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools, ready_daemons
@@ -17,9 +14,7 @@ from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools, rea
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 MAX_HEALTH_AGE = 600.0
 """Seconds after which the reported health is stale, in addition to the health check interval of the CephCluster. By
@@ -35,6 +30,7 @@ default the Rook operator checks the health every minute."""
     remedy="Read `ceph health detail`, and correct the counts in the CephCluster.",
     controls=REDUNDANCY_CONTROLS,
     requires=["kind:cephclusters.ceph.rook.io"],
+    causes=[Cause("ceph-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough")],
 )
 def check_ceph(cluster: Cluster, judge: Judge) -> None:
     judge_all(judge, cluster, CEPH)
@@ -49,6 +45,7 @@ def check_ceph(cluster: Cluster, judge: Judge) -> None:
     remedy="Add OSDs to more hosts or zones, and spread the monitors over them.",
     controls=REDUNDANCY_CONTROLS,
     requires=["kind:cephclusters.ceph.rook.io"],
+    causes=[Cause("ceph-failure-domains", "loss", "{object} {is|are} not spread over enough hosts or zones")],
 )
 def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
     cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")

@@ -6,16 +6,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.objects import is_ready, is_serving, labels_of, value_at
-from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
+from pytest_k8sha.extension import Fix, labels_of, value_at
 from pytest_k8sha.rules.workloads import node_affinity, taints
 from pytest_k8sha.rules.workloads.resource_checks import describe_patch
 from pytest_k8sha.suites.availability.storage import COPIES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.workloads.objects import Object
-    from pytest_k8sha.rules.workloads.resource_checks import Problem
+    from pytest_k8sha.extension import Cluster, Object, Problem
 
 DAEMONS = {"mon": (COPIES, 3), "mgr": (2, 1)}
 """The required number of each daemon, and the default of Rook."""

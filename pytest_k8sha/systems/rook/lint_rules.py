@@ -11,8 +11,7 @@ from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 GROUP = "ceph.rook.io"
 OLDEST_CEPH = 19

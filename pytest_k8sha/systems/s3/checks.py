@@ -10,10 +10,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.extension import Cause, Inconclusive, NotEvaluated, check
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP_STORAGE
 from pytest_k8sha.systems.s3 import object_lock
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Judge
     from pytest_k8sha.systems.s3.bucket import Care, Item
 
 DAY = 86400.0
@@ -106,6 +105,7 @@ def _lock_of(bucket: S3, item: Item) -> Retention | str:
     why="A backup job that stopped reports nothing; only the store shows it.",
     remedy="Find out why the job stopped, and set an alert on missing backups.",
     controls=BACKUP_STORAGE,
+    causes=[Cause("stored-backup-too-old", "loss", "{object} {has|have} no recent backup")],
 )
 def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
     table(judge, object_stores)
@@ -148,6 +148,7 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     why="A dump that failed half-way leaves a file with the right name and nothing in it.",
     remedy="Inspect the newest backup, and make the job fail when its backup command fails.",
     controls=BACKUP_STORAGE,
+    causes=[Cause("stored-backup-too-small", "loss", "The newest backup in {object} is missing or too small")],
 )
 def check_size(object_stores: list[StoredBackups], judge: Judge) -> None:
     large(judge, object_stores)
@@ -192,6 +193,9 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     why="Damage that is noticed after two weeks needs a backup from three weeks ago.",
     remedy="Keep backups longer, and find out why some are missing.",
     controls=BACKUP_STORAGE,
+    causes=[
+        Cause("stored-backups-have-gaps", "loss", "The backups in {object} have gaps or do not reach back far enough")
+    ],
 )
 def check_retention(object_stores: list[StoredBackups], judge: Judge) -> None:
     kept(judge, object_stores)
@@ -238,6 +242,13 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         "program supports them, because object lock cannot be turned off again."
     ),
     controls=BACKUP_STORAGE,
+    causes=[
+        Cause(
+            "stored-backups-unprotected",
+            "loss",
+            "The backups in {object} are not encrypted, versioned or locked as planned",
+        )
+    ],
 )
 def check_protection(object_stores: list[StoredBackups], judge: Judge) -> None:
     protected(judge, object_stores)

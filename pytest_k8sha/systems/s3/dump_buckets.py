@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
 from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.systems.s3.bucket import S3
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """The clients of object stores that backup scripts use, for ``k8sha lint``."""
 
-from pytest_k8sha.rules.lint.system_rules import Image, LintRules
+from pytest_k8sha.extension import Image, LintRules
 
 LINT_RULES = [
     LintRules(

@@ -11,7 +11,7 @@ from pytest_k8sha.systems.s3.bucket import Retention
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Judge
     from pytest_k8sha.systems.s3.bucket import Care, Item
 
 DAY = 86400.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.workloads.operators import WorkloadOperator
+from pytest_k8sha.extension import WorkloadOperator
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

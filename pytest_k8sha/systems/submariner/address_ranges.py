@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.rules.address_ranges import AddressRange, Membership, Purpose, RangeSource
+from pytest_k8sha.extension import AddressRange, Membership, RangeSource, name_of, value_at
 from pytest_k8sha.systems.submariner import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.address_ranges import Object, Reader
+    from pytest_k8sha.extension import Object
+    from pytest_k8sha.rules.address_ranges import Purpose, Reader
 
 FIELDS: dict[Purpose, str] = {"pods": "cluster_cidr", "services": "service_cidr", "global": "global_cidr"}
 

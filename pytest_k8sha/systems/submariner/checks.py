@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import (
     AddressRange,
+    Cause,
     ObjectRef,
     Problem,
     Scope,
@@ -27,8 +28,7 @@ from pytest_k8sha.systems.submariner.lint_rules import cluster_mistakes
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 GATEWAYS = [f"kind:gateways.{GROUP}"]
 _ALL_GATEWAYS = ObjectRef.for_name("gateways of Submariner")
@@ -61,6 +61,7 @@ def _with_status(gateways: list[Object], status: str) -> list[Object]:
     remedy="Label a second node with submariner.io/gateway=true, and see the logs of the gateway pods.",
     controls=NETWORK_CONTROLS,
     requires=GATEWAYS,
+    causes=[Cause("submariner-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant or not healthy")],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
     gateways = cluster.snapshot.of_kind(GROUP, "Gateway")
@@ -87,6 +88,7 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     remedy="Run `subctl diagnose all`, and open UDP ports 4500 and 4490 between the gateway nodes.",
     controls=NETWORK_CONTROLS,
     requires=GATEWAYS,
+    causes=[Cause("submariner-not-connected", "broken", "{object} {does|do} not carry traffic between the clusters")],
 )
 def check_connections(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
@@ -129,6 +131,7 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
     why="Without health checks, a tunnel that carries no packet is still reported as connected.",
     remedy="Correct the field that the finding names.",
     all_namespaces=True,
+    causes=[Cause("submariner-misconfigured", "hygiene", "{object} {is|are} misconfigured")],
 )
 def check_settings(submariner: Object) -> Iterator[Problem]:
     spec = submariner["spec"]
@@ -165,6 +168,7 @@ def check_settings(submariner: Object) -> Iterator[Problem]:
     why="A cluster that gets no global range cannot join.",
     remedy="Before clusters join, use a larger globalnetCIDRRange or a smaller defaultGlobalnetClusterSize.",
     all_namespaces=True,
+    causes=[Cause("submariner-misconfigured")],
 )
 def check_broker(broker: Object) -> Iterator[Problem]:
     spec = broker.get("spec") or {}

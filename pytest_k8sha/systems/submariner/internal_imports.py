@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of
+from pytest_k8sha.extension import annotations_of, labels_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping

@@ -13,8 +13,7 @@ from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, ro
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 
 @lint_rule(RANGES, kinds=[(GROUP, "Cluster")])

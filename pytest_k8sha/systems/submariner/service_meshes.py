@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.faults.meshes.mesh import ClusterFailover, ServiceMesh
+from pytest_k8sha.extension import ClusterFailover, NotEvaluated, ServiceMesh
 from pytest_k8sha.rules.address_ranges import cluster_reader
 from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.address_ranges import membership
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.meshes.mesh import MeshService
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import MeshService, Object
 
 
 def _export(service: MeshService) -> Object:

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
-from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.extension import Cause, NotEvaluated, Problem, is_being_deleted, resource_check, value_at
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
-from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object
 
 
 @resource_check(
@@ -28,6 +26,9 @@ if TYPE_CHECKING:
     "ignore one of them.",
     remedy="Correct the field of the Tenant.",
     controls=controls.NAMESPACE_INTEGRITY,
+    causes=[
+        Cause("tenant-crd-spec-inconsistent", "hygiene", "{object} {has|have} an incomplete or contradictory spec")
+    ],
 )
 def check_spec(tenant: Object) -> Iterator[Problem]:
     spec = normalized(tenant, ()).get("spec") or {}
@@ -78,6 +79,7 @@ def _security(security: Object) -> Iterator[Problem]:
     remedy="Check that the Tenant controller runs, and read its log for this tenant.",
     controls=controls.NAMESPACE_INTEGRITY,
     needs_status=True,
+    causes=[Cause("tenant-crd-not-active", "broken", "{object} {is|are} not active, or over quota")],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
     if is_being_deleted(tenant):

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.rules.workloads.resource_checks import Problem, resource_check
+from pytest_k8sha.extension import Cause, NotEvaluated, Problem, resource_check
 from pytest_k8sha.systems.prometheus.checks import CONTROLS
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Object
 
 
 @resource_check(
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
     why="A ruler without them evaluates nothing, so no alert covers several clusters.",
     remedy="Set spec.queryEndpoints and spec.ruleSelector.",
     controls=CONTROLS,
+    causes=[Cause("thanos-ruler-idle", "broken", "{object} {evaluates|evaluate} no rules")],
 )
 def check_ruler(ruler: Object) -> Iterator[Problem]:
     spec = ruler.get("spec") or {}
@@ -44,6 +44,13 @@ def check_ruler(ruler: Object) -> Iterator[Problem]:
     why="Thanos merges series with the same labels, so one cluster's data hides another's, and their blocks overlap.",
     remedy="Add a label with the cluster's name to spec.externalLabels.",
     controls=CONTROLS,
+    causes=[
+        Cause(
+            "thanos-labels-not-unique",
+            "hygiene",
+            "Thanos cannot tell the series of {object} from those of other servers",
+        )
+    ],
 )
 def check_external_labels(prometheus: Object) -> Iterator[Problem]:
     spec = prometheus.get("spec") or {}

@@ -7,17 +7,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.extension import lint_rule, value_at
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.lint.system_rules import Image, LintRules
+from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
 from pytest_k8sha.systems.prometheus.mistakes import OTHER_CLUSTER
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container
+    from pytest_k8sha.extension import Container, Finding
 
 _IMAGE = Image(repositories=("quay.io/thanos/thanos", "thanosio/thanos", "bitnami/thanos"))
 

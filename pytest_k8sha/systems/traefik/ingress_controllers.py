@@ -10,14 +10,12 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import NotEvaluated, RequestError
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads.ingresses import RULE, IngressController, controller_of
+from pytest_k8sha.extension import Finding, IngressController, NotEvaluated, RequestError
+from pytest_k8sha.rules.workloads.ingresses import RULE, controller_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.rules.workloads.ingresses import Controllers
-    from pytest_k8sha.rules.workloads.model import Object
 
 TRAEFIK = "traefik.io/ingress-controller"
 MIDDLEWARES = "traefik.ingress.kubernetes.io/router.middlewares"

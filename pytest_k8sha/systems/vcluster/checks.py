@@ -6,12 +6,11 @@ import base64
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, SystemAbsent
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import ApiError, Cause, ObjectRef, check, labels_of, name_of, value_at
+from pytest_k8sha.rules.lint.engine.finding import source_of
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -22,9 +21,7 @@ from pytest_k8sha.systems.vcluster.values import host_access, switched_on
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 CONFIG_SECRET = "vc-config-{}"  # noqa: S105 - the name of a Secret
 _ENFORCING = {"baseline", "restricted"}
@@ -77,6 +74,8 @@ def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, 
     "the host, and use all of its capacity.",
     remedy="Set policies.podSecurityStandard, policies.resourceQuota and policies.networkPolicy in vcluster.yaml.",
     controls=NETWORK_SEGMENTATION,
+    causes=[Cause("vcluster-not-confined", "exposed", "{object} {is|are} not confined on the host")],
+    reads=["secrets"],
 )
 def check_confinement(judge: Judge, cluster: Cluster) -> None:
     for namespace, name in _vclusters(cluster):
@@ -107,7 +106,7 @@ def _open_gaps(judge: Judge, cluster: Cluster, namespace: str, name: str, values
     if not any(value_at(quota, "spec.hard") and MANAGED_BY not in labels_of(quota) for quota in quotas):
         remedy = "set policies.resourceQuota.enabled: true, with a quota above the current usage"
         yield Gap("no-quota", "its namespace has no ResourceQuota", remedy)
-    yield from (Gap(m.code, f"{m.node.field}: {m.message}", m.remedy) for m in host_access(values))
+    yield from (Gap(m.code, f"{source_of(m).find(values).field}: {m.seen}", m.remedy) for m in host_access(values))
     yield from _network_gaps(judge, cluster, home, name, blocked=False)
 
 
@@ -119,6 +118,17 @@ def _open_gaps(judge: Judge, cluster: Cluster, namespace: str, name: str, values
     why="While the control plane is down, the guest has no API, and none of its pods is created or replaced.",
     remedy="Run several replicas of the control plane, on an etcd of three members with persistent volumes.",
     controls=REDUNDANCY,
+    causes=[
+        Cause("vcluster-not-redundant", "maintenance", "{object} {has|have} no redundant control plane"),
+        Cause(
+            "vcluster-blocked",
+            "broken",
+            "{object} {is|are} blocked by NetworkPolicies of the host",
+            code="host-api-blocked",
+        ),
+        Cause("vcluster-blocked", code="guest-api-blocked"),
+        Cause("vcluster-blocked", code="guest-dns-blocked"),
+    ],
 )
 def check_control_plane(judge: Judge, cluster: Cluster) -> None:
     for namespace, name in _vclusters(cluster):

@@ -6,9 +6,9 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.extension import FileProblems, LintRules, labels_of, lint_rule, name_of, value_at
+from pytest_k8sha.extension import FieldPath, FileProblems, LintRules, Rule, labels_of, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.engine.documents import TWICE
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, moved, source_of
+from pytest_k8sha.rules.lint.engine.finding import moved, source_of
 from pytest_k8sha.rules.lint.guest_rules import at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.vcluster import values
@@ -16,8 +16,7 @@ from pytest_k8sha.systems.vcluster import values
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from pytest_k8sha.extension import Finding, Scope
-    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.extension import Finding, Object, Scope
 
 HOST_POLICY = Rule(
     "LNT-092",

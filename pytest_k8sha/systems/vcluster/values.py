@@ -6,11 +6,11 @@ import re
 from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.extension import FieldPath, Rule
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 
@@ -216,7 +216,7 @@ def service_mappings(mappings: Node, *, to_host: bool) -> Iterator[Finding]:
                 yield INVALID.failed("not-expanded", _at(node), message, "write the name itself", "warning")
 
 
-def host_access(root: Node) -> Iterator[Any]:
+def host_access(root: Node) -> Iterator[Finding]:
     """Yields the settings that give the guest's administrator access to the host."""
     for paths, ability in _HOST_ACCESS.items():
         if node := switched_on(root, paths):

@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
-from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.errors import FileProblem
 from pytest_k8sha.disaster_recovery.backup.manifests import archive
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, without_computed_endpoints
+from pytest_k8sha.extension import FileProblems, Inconclusive, ObjectRef
 from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero.template import Choice, includes
 

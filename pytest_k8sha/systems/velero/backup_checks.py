@@ -5,18 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.plan_file import duration
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.extension import Cause, ObjectRef, check, labels_of, name_of, redact_text
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
@@ -27,9 +24,8 @@ from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -50,6 +46,14 @@ SCHEDULE = "velero.io/schedule-name"
     why="`Completed` says that Velero visited the objects it listed; it reports no error for an unknown kind.",
     remedy="Include the object in the backup, or exclude it in the restore plan.",
     controls=BACKUP,
+    causes=[
+        Cause(
+            "velero-backup-incomplete",
+            "loss",
+            "The Velero backup of {object} lacks objects or volume data",
+            object="cluster",
+        )
+    ],
 )
 def check_complete(cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
     complete(judge, cluster, velero_backup, velero_plan)
@@ -110,6 +114,14 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     "themselves.",
     remedy="Read the backup's log and the status of the storage location.",
     controls=BACKUP,
+    causes=[
+        Cause(
+            "velero-backup-unusable",
+            "loss",
+            "The Velero backup of {object} failed, is too old or cannot be reached",
+            object="cluster",
+        )
+    ],
 )
 def check_status(cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
     sound(judge, cluster, velero_backup, velero_plan)
@@ -233,6 +245,13 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
     "needed.",
     remedy="Resume the schedule, run it more often, and give its template a longer ttl.",
     controls=BACKUP,
+    causes=[
+        Cause(
+            "velero-schedule-insufficient",
+            "loss",
+            "{object} {is|are} not backed up often enough, or the backups expire too soon",
+        )
+    ],
 )
 def check_schedules(cluster: Cluster, velero_plan: VeleroPlan, judge: Judge) -> None:
     scheduled(judge, cluster, velero_plan)

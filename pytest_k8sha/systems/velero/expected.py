@@ -11,8 +11,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Judge, Object
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.modifiers import Modifiers
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan

@@ -11,11 +11,8 @@ from collections import Counter
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check, selects
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
@@ -23,8 +20,7 @@ from pytest_k8sha.suites.restore.controls import BACKUP
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
 
 COMMAND = "hook.backup.velero.io/command"
@@ -42,6 +38,14 @@ PODS = frozenset({"*", "pods", "pod", "po"})
     why="A hook makes a database flush its state; without it the backup holds files in the middle of a change.",
     remedy="Correct the hook's command, and check that its selector matches a running pod.",
     controls=BACKUP,
+    causes=[
+        Cause(
+            "velero-hooks-fail",
+            "loss",
+            "Hooks of the Velero backup of {object} failed or did not run",
+            object="cluster",
+        )
+    ],
 )
 def check_backup_hooks(velero_backup: Stored, judge: Judge) -> None:
     judge_backup_hooks(judge, velero_backup)

@@ -17,16 +17,16 @@ from pydantic import BeforeValidator, Field, field_validator, model_validator
 from pytest_k8sha.clusters.kube.manifests import parse
 from pytest_k8sha.clusters.kube.patches import Step, merge
 from pytest_k8sha.clusters.kube.patches import apply_step as take
-from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io.models import load as typed
+from pytest_k8sha.extension import selects
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.extension import Object
 
 
 def _as_text(value: Any) -> Any:

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 from pydantic import Field, field_validator
 
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.core.errors import FileProblems, Inconclusive
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io.models import load_text as typed_text
+from pytest_k8sha.extension import FileProblems, Inconclusive
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
 
 Words = Annotated[str, Field(pattern="^(in|ex)cluded(Cluster|Namespace)ScopedResources$")]
 """The filter fields that a policy and a backup template have in common."""

@@ -5,14 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.fix import Fix
-from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.extension import Fix, Judge, K8shaError, ObjectRef, name_of, redact_text, value_at
 from pytest_k8sha.systems.velero import expected, policies
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
@@ -20,7 +15,7 @@ from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 

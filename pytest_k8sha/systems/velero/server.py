@@ -13,19 +13,17 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core import processes
-from pytest_k8sha.core.errors import NotEvaluated, StartFailed, UsageError, WaitTimeout
-from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.errors import StartFailed
+from pytest_k8sha.extension import Impact, NotEvaluated, UsageError, WaitTimeout, eventually, redact_text
 from pytest_k8sha.systems.velero.archive import API
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+    from pytest_k8sha.extension import Cluster
 
 SERVER, PLUGIN = "velero", "velero-plugin-for-aws"
 """The binaries. Both are in Velero's images, and the server is also in its releases."""

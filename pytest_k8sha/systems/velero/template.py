@@ -7,13 +7,13 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.extension import selects
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.extension import Kind
     from pytest_k8sha.systems.velero.policies import Policy, VolumeRule
 
 CLAIMS = "persistentvolumeclaims"

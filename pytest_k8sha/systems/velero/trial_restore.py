@@ -11,14 +11,21 @@ from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.clusters.volume_cleanup import release_all
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
-from pytest_k8sha.core.model import Impact, nonce
-from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.extension import (
+    Cause,
+    Impact,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    WaitTimeout,
+    check,
+    eventually,
+    nonce,
+)
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import in_time
-from pytest_k8sha.rules.catalogue import check
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.systems.velero import expected, external_effects, hooks, modifiers, server, volumes
 from pytest_k8sha.systems.velero.archive import API, ENDED
@@ -27,11 +34,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -56,6 +62,14 @@ _SYNC_TIMEOUT = 150.0
     remedy="Find out why the object was not restored: see the log of the restore, admission, and whether its kind is "
     "installed.",
     controls=RESTORE,
+    causes=[
+        Cause(
+            "velero-restore-fails",
+            "loss",
+            "The Velero backup of {object} does not restore completely",
+            object="cluster",
+        )
+    ],
 )
 def check_restore(
     cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, restore_plan: Plan, judge: Judge
@@ -139,6 +153,7 @@ def _await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
     "show that they are missing.",
     remedy="Include what the object needs in the backup, or create it in the other cluster before the restore.",
     controls=RESTORE,
+    causes=[Cause("velero-restore-fails")],
 )
 def check_restore_elsewhere(
     other_cluster: Cluster,

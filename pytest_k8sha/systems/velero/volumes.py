@@ -8,12 +8,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import K8shaError, NotEvaluated
-from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.extension import Cause, Impact, K8shaError, NotEvaluated, check
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
@@ -21,8 +20,7 @@ from pytest_k8sha.systems.velero import expected
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -41,6 +39,7 @@ PLACE = "/k8sha/volume"
     why="A claim whose data are not in the backup is still restored: bound, mounted and empty.",
     remedy="Back up the volume with snapshots or with File System Backup.",
     controls=BACKUP,
+    causes=[Cause("velero-backup-incomplete")],
 )
 def check_volume_data(velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
     judge_volume_data(judge, velero_backup, velero_plan)

@@ -145,9 +145,9 @@ def test_commands_in_sentences_exist(pytestconfig: pytest.Config) -> None:
 
 
 def test_check_ids_exist() -> None:
-    """Those of the bundled suites; the examples of users' checks begin with APP, and the example system's with MEM."""
+    """Those of the bundled suites; the examples of users' checks begin with APP, and others have MEM or end in 900."""
     known = Catalogue.of([ROOT / "suites"]).checks
-    pattern = r"\b(?:AVL|FLT|RST|TEN)-(?!MEM)[A-Z]{3}-\d{3}\b"
+    pattern = r"\b(?:AVL|FLT|RST|TEN)-(?!MEM)[A-Z]{3}-(?!900)\d{3}\b"
     named = {(page.name, check) for page in PAGES for check in re.findall(pattern, page.read_text())}
     assert sorted(entry for entry in named if entry[1] not in known) == []
 

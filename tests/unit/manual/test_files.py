@@ -24,7 +24,6 @@ from pytest_k8sha.disaster_recovery.multicluster import engines, federation
 from pytest_k8sha.drills import files as drills
 from pytest_k8sha.faults.chaos import files as experiments
 from pytest_k8sha.reports import exceptions
-from pytest_k8sha.reports.problems import cause_table
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.tenancy import mapping
 from tests.unit.manual.examples import ROOT, Block, blocks
@@ -178,9 +177,5 @@ def test_a_wrong_key_is_noticed(text: str, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("block", blocks("toml"), ids=str)
-def test_toml_loads(block: Block, tmp_path: Path) -> None:
-    """A table of causes also has valid keys."""
+def test_toml_loads(block: Block) -> None:
     assert tomllib.loads(block.text)
-    if "consequence" in block.text:
-        (tmp_path / "causes.toml").write_text(block.text)
-        assert cause_table._read(tmp_path / "causes.toml")

@@ -28,10 +28,11 @@ from pytest_k8sha.reports.nightly.baseline import ClusterBaseline
 from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.reports.teams import select
 from pytest_k8sha.rules import workloads
-from pytest_k8sha.rules.catalogue import spec_of
+from pytest_k8sha.rules.catalogue import Cause, spec_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import checks_by_id
-from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads import budgets, inventory
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from tests import rewording
 from tests.canaries import set_ups
 from tests.unit.core.safety.test_canaries import stand_in
@@ -105,12 +106,29 @@ def report_of(*findings, **fields):
     return model_of(outcome(*(finding.as_dict() for finding in findings), **fields))
 
 
-@pytest.mark.parametrize(("field", "count"), [("spec.minAvailable", 1), ("spec.maxUnavailable", 2)])
-def test_the_location_decides_whether_a_budget_blocks_because_of_one_replica(field, count):
-    budget = Finding.failed(BUDGET, "", code="blocks-eviction", related=[API], field=field)
+@pytest.mark.parametrize(
+    ("spec", "count"),
+    [({"minAvailable": 1}, 1), ({"minAvailable": 2}, 2), ({"minAvailable": "100%"}, 2), ({"maxUnavailable": 0}, 2)],
+)
+def test_a_blocking_budget_is_a_problem_of_its_own_unless_a_second_replica_resolves_it(spec, count):
+    metadata, labels = {"name": "api", "namespace": "pay"}, {"app": "api"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": []}}
+    workload = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"template": template}}
+    spec = {**spec, "selector": {"matchLabels": labels}}
+    manifest = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
+    [budget] = budgets.satisfiable(Inventory(workloads=[Workload(workload)], budgets=[manifest]))
     results = [report_of(budget).results[0], report_of(Finding.failed(API, "", code="single-replica")).results[0]]
     results[0].check, results[1].check = "AVL-PDB-002", "AVL-WRK-001"
     assert [problem.ref for problem in problems(ReportModel(results, [], [], []))] == [API] * count
+
+
+@pytest.mark.parametrize(("title", "cause"), [("{object} leaks", "leak"), ("no placeholder", "failed-app-cup-001")])
+def test_the_causes_of_a_users_check_come_from_its_record(title, cause):
+    causes = [Cause("leak", "exposed", title).as_dict()]
+    model = report_of(Finding.failed(API, "", code="a"), causes=causes)
+    model.results[0].check = "APP-CUP-001"
+    [problem] = problems(model)
+    assert problem.cause == cause
 
 
 def test_json_and_sarif_have_the_objects_and_the_location():

@@ -25,7 +25,9 @@ from pytest_k8sha.reports.model import ReportModel, Result
 from pytest_k8sha.reports.problems import Consequence, cause_table, problems, todo_list
 from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.titles import title
-from pytest_k8sha.rules.system_checks import built_in_ids, checks_by_id
+from pytest_k8sha.rules.catalogue import Cause
+from pytest_k8sha.rules.check_index import bundled_checks
+from pytest_k8sha.rules.system_checks import built_in_ids
 
 PACKAGE = Path(pytest_k8sha.__file__).parent
 RECORDED = Path(__file__).parents[1] / "data" / "three-teams-findings.jsonl"
@@ -58,13 +60,30 @@ def test_every_bundled_check_has_a_cause_and_every_row_a_check() -> None:
     rows = cause_table.cause_table().rows
     assert {check for check, codes in rows.items() if "" in codes} == set(rows) == built_in_ids()
     source = "".join(path.read_text() for path in PACKAGE.rglob("*.py"))
+    source = re.sub(r"(?s)\n    causes=\[.*?\],\n", "", source)
     kinds = {code.partition(":")[0] for codes in rows.values() for code in codes if code}
     assert [kind for kind in kinds if not re.search(f"[\"']{kind}[\"':]", source)] == []
 
 
-def test_a_system_has_the_causes_of_its_own_checks() -> None:
-    for check, (system, _) in checks_by_id().items():
-        assert f'"{check}"' in (system.fixtures.parent / "causes.toml").read_text()
+def test_each_row_of_a_shared_cause_is_declared_by_its_check() -> None:
+    declared = {(f"{s.id} {c.code}".strip(), c.name) for s in bundled_checks().values() for c in s.causes}
+    causes = cause_table.cause_table().causes.values()
+    assert {(row, cause.name) for cause in causes for row in cause.checks} == declared
+    assert all(cause.checks for cause in causes)
+
+
+@pytest.mark.parametrize(
+    ("causes", "message"),
+    [
+        ([Cause("leak")], "there is no cause leak"),
+        ([Cause("leak", "bad", "{object} leaks")], "'bad' is not one of broken"),
+        ([Cause("leak", "loss", "{object} leaks"), Cause("leak", "loss", "{object} drips", code="a")], "only its name"),
+        ([Cause("leak", "loss", "{object} leaks"), Cause("drip", "loss", "{object} drips")], "already has a cause"),
+    ],
+)
+def test_an_invalid_cause_of_a_check_is_explained(causes: list[Cause], message: str) -> None:
+    with pytest.raises(UsageError, match=message):
+        cause_table.CauseTable().add_checks({"AVL-CUP-001": causes})
 
 
 def test_three_teams_get_a_short_list_in_the_order_of_consequence() -> None:

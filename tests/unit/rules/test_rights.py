@@ -107,7 +107,7 @@ def test_the_role_of_a_suite_allows_what_its_checks_read(suite: str) -> None:
     missing = {
         f"{module} reads {resource}.{group}" for module, group, resource in read if not allows(suite, group, resource)
     }
-    assert not missing, f"add to READS in rules/permissions.py for {suite}: " + "; ".join(sorted(missing))
+    assert not missing, f"add to `reads` of the {suite} check: " + "; ".join(sorted(missing))
 
 
 def test_the_role_allows_the_lists_that_prove_a_denial() -> None:

@@ -2,7 +2,7 @@
 
 Each etcd reaches its peers through its own HTTP proxy (``CONNECT``, RFC 9110 section 9.3.6), so that both ends of a
 connection are known: all members use the same address for a peer, so a forwarder in front of it could not identify the
-caller. Each API server reaches the etcd of its member through a plain forwarder. See docs/adr/0006.
+caller. Each API server reaches the etcd of its member through a plain forwarder. See docs/design-decisions.md.
 
 A cut acts like an unplugged cable: nothing is refused or reset, and data sent meanwhile arrives once the link is
 restored, as with TCP retransmission.

@@ -35,7 +35,7 @@ WRONG = Rule(
     "error",
     "An invalid K8shaExperiment",
     "`k8sha chaos run` and the fixture `chaos` reject the file before they contact a cluster.",
-    "see docs/experiments.md and `k8sha schema experiment`",
+    "see docs/fault-injection.md and `k8sha schema experiment`",
 )
 
 TERM = Rule(
@@ -44,7 +44,7 @@ TERM = Rule(
     "An invalid k8sha.dev annotation",
     "The k8sha.dev/… annotations control how an experiment runs, such as its blast radius and hold time. A misspelled "
     "limit would not be enforced.",
-    "see docs/chaos.md for the supported annotations",
+    "see docs/chaos-mesh.md for the supported annotations",
 )
 
 

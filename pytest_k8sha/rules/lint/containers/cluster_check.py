@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.lint.rule_runner import mistakes_of
@@ -35,6 +35,8 @@ RULE = "the pod template has none of the errors that k8sha lint reports for scri
     ),
     remedy="Correct the pod template as the finding describes.",
     controls=REDUNDANCY,
+    causes=[Cause("pod-template-mistake", "broken", "{object} {has|have} a script, probe or setting that cannot work")],
+    reads=["cronjobs.batch"],
 )
 def check_templates(inventory: Inventory, namespaces: list[str], judge: Judge) -> None:
     judge.add(templates(inventory, namespaces))

@@ -1,4 +1,4 @@
-"""Builds the fixes of failed workload findings on a cluster. See docs/fixes.md.
+"""Builds the fixes of failed workload findings on a cluster. See docs/problems.md.
 
 Each module owns some fields, and gives them the same values in every fix, so that fixes can be applied in any order. A
 builder returns None if the fix needs a decision, or if it could interrupt the workload.

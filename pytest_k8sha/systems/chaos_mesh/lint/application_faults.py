@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.systems.chaos_mesh.lint import path_patterns, timing
 from pytest_k8sha.systems.chaos_mesh.lint.network import NO_BLOCK, STRAY

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.engine.finding import Edit, Rule
+from pytest_k8sha.extension import Rule
+from pytest_k8sha.rules.lint.engine.finding import Edit
 from pytest_k8sha.rules.lint.engine.text_edits import (
     Edits,
     comments_of,

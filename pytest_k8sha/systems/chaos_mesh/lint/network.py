@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import units
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.rules.lint.engine.text_edits import replaced
 from pytest_k8sha.systems.chaos_mesh.lint import timing

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import units
+from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import version_and_kind
-from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.engine.structure import describe_value, nearest, short
 from pytest_k8sha.rules.lint.engine.text_edits import replaced
 from pytest_k8sha.systems.chaos_mesh.lint import (

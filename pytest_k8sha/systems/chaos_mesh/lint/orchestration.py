@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.kube import cron, units
-from pytest_k8sha.rules.lint.engine.finding import Edit, Rule
+from pytest_k8sha.extension import Rule
+from pytest_k8sha.rules.lint.engine.finding import Edit
 from pytest_k8sha.rules.lint.engine.structure import nearest, short
 from pytest_k8sha.rules.lint.engine.text_edits import removed
 from pytest_k8sha.systems.chaos_mesh.lint import timing

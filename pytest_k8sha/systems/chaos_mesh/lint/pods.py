@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import units
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.systems.chaos_mesh.lint import timing
 

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.errors import FileProblem, FileProblems
+from pytest_k8sha.core.errors import FileProblem
+from pytest_k8sha.extension import FileProblems
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.engine.shapes import Bundle, Shape, from_openapi, read_bundle
 

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import units
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:

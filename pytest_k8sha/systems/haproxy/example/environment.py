@@ -20,22 +20,21 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core import processes
-from pytest_k8sha.core.errors import K8shaError, StartFailed
-from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.errors import StartFailed
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover import plan as plans
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
+from pytest_k8sha.extension import K8shaError, eventually, nonce
 from pytest_k8sha.systems.haproxy.example.settings import Settings as Member
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
+    from pytest_k8sha.extension import Cluster
 
 SERVICE = "pytest_k8sha.systems.haproxy.example.service"
 REQUEST_TIMEOUT = 12.0

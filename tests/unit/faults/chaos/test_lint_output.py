@@ -106,6 +106,7 @@ SARIF_SCHEMA: dict[str, Any] = {
             "required": ["message"],
             "additionalProperties": False,
             "properties": {
+                "properties": {"type": "object"},
                 "ruleId": {"type": "string"},
                 "suppressions": {
                     "type": "array",

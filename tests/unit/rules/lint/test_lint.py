@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.rules.lint import files, reference, rules
 from pytest_k8sha.rules.lint.linter import Result, lint
 
@@ -140,20 +140,17 @@ def test_no_value_in_any_field_is_too_much(path: tuple[Any, ...], value: Any) ->
 
 def test_every_rule_has_its_case() -> None:
     """A rule that no manifest is known to break would prove nothing. The manual names each."""
-    judged = {check for suite in rules.SUITES.values() for checks in suite.values() for check in checks}
+    judged = {spec.id for spec in bundled_checks().values() if spec.on_manifests}
     assert {*CASES} == judged | {rule.id for rule in RULES}
     manual = (SUITES.parent / "docs" / "lint.md").read_text()
     assert [rule for rule in CASES if rule not in manual] == []
 
 
-def test_no_check_of_workloads_is_forgotten() -> None:
-    """Each check that reads the workloads of a cluster is the linter's too, or is named as one that needs a cluster."""
-    judged = {check for checks in rules.AVAILABILITY.values() for check in checks}
-    names = [f"test_{name}.py" for name in ("budgets", "containers", "images", "ingresses", "placement", "selectors")]
-    catalogue = Catalogue.of([SUITES / "availability" / name for name in [*names, "test_webhooks.py"]])
-    reading = {check for check, spec in catalogue.checks.items() if spec.impact <= Impact.REHEARSE}
-    assert reading <= judged | {*rules.NEED_A_CLUSTER}
-    assert not judged & {*rules.NEED_A_CLUSTER}
+def test_a_check_of_workloads_that_cannot_run_on_manifests_is_named() -> None:
+    specs = [spec for spec in bundled_checks().values() if "inventory" in spec.fixtures and not spec.on_manifests]
+    reading = {spec.id for spec in specs if spec.impact <= Impact.REHEARSE} - {"AVL-CFG-001"}  # it runs the LNT rules
+    assert reading <= {*rules.NEED_A_CLUSTER}
+    assert not {*CASES} & {*rules.NEED_A_CLUSTER}
 
 
 def test_a_mistake_in_one_folder_does_not_change_the_findings_of_another(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
-from pytest_k8sha.suites.failover import fleet
+from pytest_k8sha.suites.failover import fleet, fleet_versions
 
 ALL: list[Callable[[Judge, Overview], None]] = [
     fleet.quick,
@@ -23,8 +23,8 @@ ALL: list[Callable[[Judge, Overview], None]] = [
     fleet.alike,
     fleet.addressed,
     fleet.balanced,
-    fleet.current,
-    fleet.fitting,
+    fleet_versions.current,
+    fleet_versions.fitting,
     fleet.distinct,
 ]
 
@@ -93,9 +93,9 @@ def test_a_fleet_of_nothing_passes_nothing(judged: Callable[[Judge, Overview], N
         (fleet.alike, {"rights": {"list pods": False}}),
         (fleet.addressed, {"addressless": ("shop/web",)}),
         (fleet.balanced, {"share": {"cpu": 0.41 + IMBALANCE, "memory": 0.4}}),
-        (fleet.current, {"emulates": "v1.34"}),
-        (fleet.fitting, {"kubelets": {"v1.32.9": 1}}),
-        (fleet.fitting, {"kubelets": {"v1.37.0": 1, "": 1}}),
+        (fleet_versions.current, {"emulates": "v1.34"}),
+        (fleet_versions.fitting, {"kubelets": {"v1.32.9": 1}}),
+        (fleet_versions.fitting, {"kubelets": {"v1.37.0": 1, "": 1}}),
         (fleet.distinct, {"uid": "uid-east"}),
         (fleet.healthy, {"failing": ("readyz: etcd",)}),
     ],
@@ -124,9 +124,9 @@ def test_what_may_not_be_read_is_open(judged: Callable[[Judge, Overview], None],
 @pytest.mark.parametrize(
     ("judged", "values"),
     [
-        (fleet.current, {"version": "unknown"}),
-        (fleet.fitting, {"version": "unknown"}),
-        (fleet.fitting, {"kubelets": {"v1.36.3": 2, "": 1}}),
+        (fleet_versions.current, {"version": "unknown"}),
+        (fleet_versions.fitting, {"version": "unknown"}),
+        (fleet_versions.fitting, {"kubelets": {"v1.36.3": 2, "": 1}}),
         (fleet.balanced, {"share": {"cpu": 0.4}}),
     ],
 )
@@ -142,7 +142,7 @@ def test_a_cluster_that_tells_nothing_is_open(
     [
         (fleet.healthy, "health", {"failing": ("readyz: etcd",)}),
         (fleet.ready, "nodes and resources", {"nodes": {"n1": False}}),
-        (fleet.fitting, "nodes and resources", {"kubelets": {"v1.37.0": 1}}),
+        (fleet_versions.fitting, "nodes and resources", {"kubelets": {"v1.37.0": 1}}),
     ],
 )
 def test_what_is_known_to_be_wrong_is_not_open(

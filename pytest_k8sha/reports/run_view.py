@@ -1,0 +1,65 @@
+"""What a record says about its run, apart from the results."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Annotated
+
+from pydantic import BeforeValidator
+
+from pytest_k8sha.reports.fields import Count, Else, Number, Words
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+_Texts = Annotated[tuple[Words, ...], Else(())]
+
+
+@dataclass
+class RunView:
+    """One run or shard, as recorded. ``duration`` is in seconds, or None if the run did not end."""
+
+    id: Words
+    owner: Words = ""
+    shard: Words = ""
+    tool_version: Words = ""
+    python: Words = ""
+    argv: _Texts = ()
+    clusters: _Texts = ()
+    uids: Annotated[dict[str, str], Else({})] = field(default_factory=dict)
+    """The UID of each cluster by name. Empty for a cluster that the run created."""
+    started: str = ""
+    ended: str = ""
+    exitstatus: Annotated[int | None, Else(None)] = None
+    duration: Number = None
+    interrupted: Annotated[bool, BeforeValidator(bool)] = False
+    crashed: bool = False
+    results: Count = 0
+    other_failures: Annotated[int | None, Else(None)] = None
+    """The number of pytest failures without a result, such as tests without a cluster. None if unknown."""
+    namespaces: _Texts = ()
+    """The values of ``--namespace``."""
+    teams: _Texts = ()
+    """The values of ``--team``."""
+
+
+@dataclass(frozen=True)
+class Digest:
+    """Identifies a record. ``verified`` means an intact hash chain. A truncated last line counts only as a crash."""
+
+    path: Path
+    head: str
+    length: int
+    verified: bool
+    problems: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Teardown:
+    """Something that could not be removed."""
+
+    what: Words
+    cluster: Words
+    problem: Words
+    remedy: Words
+    run: str

@@ -1,0 +1,79 @@
+"""Checks the versions of the API servers and kubelets of a fleet."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.identity import ClusterSubject
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import NODES, minor
+from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.suites.failover.fleet import FLEET_CONTROLS, readable_clusters, require_two_clusters
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+    from pytest_k8sha.rules.judge import Judge
+
+
+@check(
+    "FLT-VER-001",
+    "The API servers are at most one minor version apart",
+    severity="high",
+    impact="observe",
+    why="A manifest that is written for one version may be refused by another when it is needed.",
+    remedy="Upgrade the clusters together, and remove --emulated-version once an upgrade is complete.",
+    controls=FLEET_CONTROLS,
+    clusters=2,
+    causes=[Cause("version-skew")],
+)
+def check_versions(fleet_overview: Overview, judge: Judge) -> None:
+    current(judge, fleet_overview)
+
+
+def current(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that API servers are at most one minor version apart. An emulated version counts as the version."""
+    statuses = []
+    for status in readable_clusters(judge, fleet_state, "version and latency"):
+        if status.speaks:
+            statuses.append(status)
+        else:
+            judge.unsure(ClusterSubject(status.name), f"its version cannot be read: {status.spoken!r}")
+    require_two_clusters(statuses)
+    newest = max(statuses, key=lambda s: s.speaks)
+    for status in statuses:
+        summary = f"serves {status.spoken}, and {newest.name} {newest.spoken}"
+        judge.that(
+            newest.speaks - status.speaks <= 1,
+            ClusterSubject(status.name),
+            seen=summary,
+            code="api-server-version-skew",
+        )
+
+
+@check(
+    "FLT-VER-002",
+    "Every kubelet is within the supported version skew of its API server",
+    severity="high",
+    impact="observe",
+    why="Outside of the supported skew it is untested whether pods start.",
+    remedy=("Drain and upgrade the nodes that are named, one at a time."),
+    controls=FLEET_CONTROLS,
+    causes=[Cause("version-skew")],
+)
+def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
+    fitting(judge, fleet_overview)
+
+
+def fitting(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that every kubelet is within the supported version skew of its API server."""
+    for status in readable_clusters(judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits):
+        summary = ", ".join(f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items())
+        versions_known = minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
+        if not versions_known and not status.misfits:
+            judge.unsure(ClusterSubject(status.name), "the API server, or a kubelet, reports no version")
+            continue
+        judge.that(
+            not status.misfits,
+            ClusterSubject(status.name),
+            seen=f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}",
+            code="kubelet-version-skew",
+        )
