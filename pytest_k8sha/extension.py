@@ -6,6 +6,7 @@ Names are imported on first use, so that declaring a system imports no Kubernete
 from __future__ import annotations
 
 import ast
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
@@ -16,8 +17,6 @@ from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
 
 if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through `_exports`, at run time
-    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-
     from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool

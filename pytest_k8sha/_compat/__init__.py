@@ -7,6 +7,7 @@ Only `pytest_k8sha` itself imports this package, to call `install`. The names in
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -18,7 +19,6 @@ from pytest_k8sha._compat.modules import MODULES, PREFIXES
 from pytest_k8sha._compat.names import NAMES
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from types import CodeType
 
 PACKAGE = "pytest_k8sha."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import wraps
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -9,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha._compat.parameters import PARAMETERS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from types import ModuleType
 
 MEMBERS = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any
 
@@ -9,8 +10,6 @@ from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.rules.judge import Judge
 
 

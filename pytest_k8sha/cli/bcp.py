@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,7 +16,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from datetime import date, datetime
 
     from pytest_k8sha.disaster_recovery.continuity.calendar import Occurrence

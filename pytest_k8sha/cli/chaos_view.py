@@ -6,6 +6,7 @@ import os
 import select
 import sys
 import threading
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Self
 
@@ -13,7 +14,6 @@ from pytest_k8sha.cli import console
 from pytest_k8sha.core import clock
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
     from types import TracebackType
 
     from rich.console import RenderableType

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli import console
@@ -9,8 +10,6 @@ from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.core.safety.hash_chain import RecordFile
     from pytest_k8sha.reports.model import Digest
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import shutil
 import sys
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,9 +16,6 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.local.programs import Finder
     from pytest_k8sha.clusters.providers.registry import Registry

@@ -11,6 +11,7 @@ import termios
 import tty
 from contextlib import ExitStack, suppress
 from datetime import timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rich.console import Console, Group
@@ -30,8 +31,6 @@ from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from rich.console import RenderableType
 
     from pytest_k8sha.drills.checkpoint import Question

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from pytest_k8sha.cli.subcommands import ExtensibleGroup
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism
     from pytest_k8sha.disaster_recovery.failover.plan import Plan

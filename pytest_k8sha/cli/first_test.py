@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.cli.repository import workloads
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.selectors import covers
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
 
 Manifest = dict[str, Any]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ import click
 from pytest_k8sha.cli import options, recorded_run
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.reports.fix_plan import Plan
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.reports.fault_table.table import FaultTable
     from pytest_k8sha.reports.history.model import History
     from pytest_k8sha.reports.history.nights import Sources

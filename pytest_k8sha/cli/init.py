@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Mapping
 from importlib import metadata
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,8 +15,6 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.cli.repository import Paths, Repository
 
 TESTS = Path("tests", "cluster")

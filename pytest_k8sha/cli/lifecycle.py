@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
@@ -15,8 +16,6 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.providers.base import ClusterState, Progress
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.spec import FleetSpec

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import sys
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.cli.pytest_process import quiet_pytest
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.core.notifications.receivers import Receiver
     from pytest_k8sha.reports.nightly.night import Night, Observer
     from pytest_k8sha.reports.nightly.outcome import Outcome

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -10,8 +11,6 @@ import click
 from pytest_k8sha.cli.app import DEBUG, JSON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import FleetSpec
     from pytest_k8sha.reports.exceptions import Rule

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ import click
 from pytest_k8sha.cli import options
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.cli.options import F
     from pytest_k8sha.reports.model import ReportModel
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.normalize import built_in
@@ -15,9 +16,6 @@ from pytest_k8sha.clusters.verbs.sources import CHART, KUSTOMIZATIONS, read
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.model import ObjectRef
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
 
 Manifest = dict[str, Any]
 Paths = tuple[Path, ...]

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli import options, recorded_run
@@ -20,9 +22,6 @@ from pytest_k8sha.cli.pytest_process import (
 from pytest_k8sha.cli.run_outcome import Outcome, last_whole
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
-
     from pytest_k8sha.cli.check_selection import Selection
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.cli import options
 from pytest_k8sha.core import commands
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.rules.tenancy.proposal import Missed, Proposal
 
 

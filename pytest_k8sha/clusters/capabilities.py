@@ -21,6 +21,7 @@ Capabilities are short strings. A check names those that it needs in ``requires`
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -32,8 +33,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
 
 ZONE = "topology.kubernetes.io/zone"

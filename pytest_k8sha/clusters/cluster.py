@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import sys
+from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,8 +28,6 @@ from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from kubernetes.client import ApiClient
 
     from pytest_k8sha.clusters.kube.discovery import Kind

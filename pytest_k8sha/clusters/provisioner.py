@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,8 +19,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, StartFailed
 from pytest_k8sha.core.safety.journal import Journal, read
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.run import RunFolder

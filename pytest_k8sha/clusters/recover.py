@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shutil
 import signal
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -32,8 +33,6 @@ from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.undo import Way, Ways

@@ -5,7 +5,9 @@ Probes, experiments and suites depend on `Cluster`, so the plugin injects them a
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
 from pytest_k8sha.clusters.verbs.verbs import START, Verbs
@@ -13,9 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from collections import Counter
-    from collections.abc import Callable, Collection, Mapping
     from contextlib import AbstractContextManager
-    from pathlib import Path
 
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.verbs import Reference

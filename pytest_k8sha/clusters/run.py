@@ -9,6 +9,7 @@ import secrets
 import shutil
 import socket
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -18,8 +19,6 @@ from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.core.settings import Settings
 
 LIFETIME = 6 * 3600

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.run import UNFINISHED
@@ -10,8 +11,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.safety import journal
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.core.settings import Settings
 
 ENDING = "ending"

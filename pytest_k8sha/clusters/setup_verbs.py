@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from functools import cache
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from filelock import FileLock, Timeout
@@ -16,9 +18,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, Inconclu
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import ClusterState, Provider
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

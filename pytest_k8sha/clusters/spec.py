@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Mapping
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
@@ -28,8 +29,6 @@ from pytest_k8sha.core.yaml_io.documents import Document, parse_file, single_map
 from pytest_k8sha.core.yaml_io.models import validate
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
-
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core.yaml_io.models import Model
 

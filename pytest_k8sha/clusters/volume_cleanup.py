@@ -6,14 +6,13 @@ A class with the policy *Retain* would keep them, and they could not be traced t
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core.errors import ApiError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.kube.discovery import Requests
 
 

@@ -8,12 +8,9 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Callable, Iterable
 from itertools import groupby
 from pathlib import PurePath
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 _REWRITTEN = re.compile(r"(?<= )(?= )|(?<=#)(?=#(?:vso|teamcity)?\[)")
 """The places at which `core.text.one_line` would change a word."""

@@ -6,13 +6,10 @@ import contextlib
 import os
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import temporary
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 _LONGEST_SOCKET_PATH = 100
 """The kernel takes 107 bytes on Linux and 103 on macOS."""

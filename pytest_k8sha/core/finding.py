@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, TypedDict, Unpack
 
 from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.core.fix import Fix
 
 

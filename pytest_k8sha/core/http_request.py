@@ -6,6 +6,7 @@ import http.client
 import io
 import socket
 import ssl
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -14,8 +15,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from _typeshed import ReadableBuffer, WriteableBuffer
 
 FAILURES = (OSError, http.client.HTTPException)

@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import io
 import os
-from typing import IO, TYPE_CHECKING
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
 
 MIB, GIB = 1 << 20, 1 << 30
 

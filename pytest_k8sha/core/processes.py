@@ -9,15 +9,13 @@ import signal
 import subprocess  # noqa: TID251 - this is the one place
 import sys
 import threading
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core import clock, commands, signals
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
 
 _PR_SET_PDEATHSIG = 1
 _CLONE_NEWUTS, _CLONE_NEWUSER = 0x04000000, 0x10000000

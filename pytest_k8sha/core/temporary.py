@@ -13,14 +13,11 @@ import os
 import secrets
 import shutil
 import tempfile
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.settings import Settings
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 _LOCK_PREFIX = "temporary-"
 

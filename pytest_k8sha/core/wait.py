@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import queue
 import threading
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
@@ -12,8 +13,6 @@ from pytest_k8sha.core.condition_source import expression, operand
 from pytest_k8sha.core.errors import K8shaError, WaitFailed, WaitTimeout
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from tenacity import RetryCallState
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here

@@ -6,6 +6,7 @@ import json
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from hashlib import file_digest, sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube import normalize
@@ -22,8 +23,6 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Restore, Snapshot, Step

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -27,7 +28,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.model import is_serving
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from contextlib import ExitStack
 
     from pytest_k8sha.clusters.cluster import Cluster

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING, Literal
 
@@ -12,8 +13,6 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding 
 from pytest_k8sha.disaster_recovery.continuity.drill_record import End
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective, Status
     from pytest_k8sha.drills.context import Context
 

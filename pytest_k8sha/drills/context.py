@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -17,8 +18,6 @@ from pytest_k8sha.faults.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVE
 from pytest_k8sha.faults.chaos.experiment import Aborted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.core.notifications.delivery import Delivery
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.environment import Environment

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.disaster_recovery.databases.engine import Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.drills.environment import Environment
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -16,7 +17,6 @@ from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, T
 from pytest_k8sha.faults.probes.writes import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from contextlib import ExitStack
 
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database

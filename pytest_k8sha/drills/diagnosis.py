@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -22,8 +23,6 @@ from pytest_k8sha.faults.chaos.preflight import quorum
 from pytest_k8sha.rules.tenancy.object_reader import OBJECTS, Reader
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.rules.workloads.objects import Object

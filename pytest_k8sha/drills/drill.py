@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__
@@ -12,8 +13,6 @@ from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.spec import SiteLoss, step_id, walk
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.spec import ClusterOrder
     from pytest_k8sha.core.notifications.receivers import Receiver
     from pytest_k8sha.drills.spec import DrillSpec, Location, Step

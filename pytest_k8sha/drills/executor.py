@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -20,8 +21,6 @@ from pytest_k8sha.faults.chaos.experiment import Aborted
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import Step as RecordedStep
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step

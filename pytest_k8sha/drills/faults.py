@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step
     from pytest_k8sha.faults.chaos.experiment import Phase

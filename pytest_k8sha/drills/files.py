@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping
 from dataclasses import replace
 from difflib import get_close_matches
 from functools import reduce
 from operator import getitem
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
@@ -22,11 +24,6 @@ from pytest_k8sha.drills.spec import STEP_LISTS, DrillSpec
 from pytest_k8sha.drills.validation import Validation
 from pytest_k8sha.faults.chaos import spec as experiment_spec
 from pytest_k8sha.rules.tenancy.models.registry import Models
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
 
 _STEP = {"name": "-", "wait": "0s"}
 _REQUIRED = {"scenario": "-", "people": {"operator": "a", "approver": "b"}, "steps": [_STEP]}

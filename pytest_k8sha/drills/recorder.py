@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import platform
 import threading
+from collections.abc import Callable
 from datetime import datetime, timedelta
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__
@@ -18,9 +20,6 @@ from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Attachment, End, Event
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Entry, EventKind
 
 ATTACHMENTS = {"drill.yaml": "the drill file", "samples.jsonl": "every request of the probe and the ledger"}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import threading
 from contextlib import ExitStack, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
@@ -25,8 +26,6 @@ from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.faults.chaos.experiment import SETTLE, Aborted
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.drills.drill import Drill
 

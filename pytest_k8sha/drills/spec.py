@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, ConfigDict, Field, TypeAdapter, WithJsonSchema, WrapValidator, field_validator
 
 from pytest_k8sha.core.plan_file import Date, Part, plain_text
 from pytest_k8sha.faults.chaos.spec import Seconds, Spec
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 KINDS = (
     *("experiment", "apply", "wait", "query", "snapshot", "restore", "switch"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,8 +20,6 @@ from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, Catalogue
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
     from pytest_k8sha.drills.drill import Drill

@@ -6,6 +6,7 @@ from __future__ import annotations
 import json
 import os
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands, processes
@@ -17,8 +18,6 @@ from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Step
 

@@ -3,6 +3,7 @@ probe, not by the workflow's own result."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from pytest_k8sha.drills.workflow_engines import WorkflowStatus, select
 from pytest_k8sha.faults.chaos.spec import text_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step, Workflow

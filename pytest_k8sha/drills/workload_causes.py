@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -25,8 +26,6 @@ from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.objects import budget_selects
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator
-
     from pytest_k8sha.rules.workloads.objects import Object
 
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}

@@ -6,7 +6,9 @@ A run that names no cluster and uses no fixture of this plugin only passes throu
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -37,10 +39,6 @@ from pytest_k8sha.plugin.fixtures import (
     tenants,
 )
 from pytest_k8sha.plugin.options import MARKERS, add_options, named
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
 
 __all__ = [
     "_k8sha",

@@ -5,8 +5,10 @@ Not called ``chaos``: a module of that name would take the fixture's place in th
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
@@ -16,9 +18,7 @@ from pytest_k8sha.faults.chaos.runner import Trial
 from pytest_k8sha.faults.probes.objective import Objective
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from contextlib import AbstractContextManager
-    from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engines.registry import Engines

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import fcntl
 import os
+from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -19,9 +21,6 @@ from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.twin_checks import twins
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator
-    from pathlib import Path
-
     from pytest_k8sha.plugin.session import Session
 
 DEADLINE = 1800.0

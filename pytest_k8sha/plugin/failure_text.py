@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import textwrap
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from _pytest._io import TerminalWriter
 
 SHOWN = 20

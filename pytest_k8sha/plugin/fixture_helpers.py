@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -18,8 +19,6 @@ from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.rules.tenancy import diagnostics
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
-
     import pytest
 
     from pytest_k8sha.clusters.kube.resources import Object

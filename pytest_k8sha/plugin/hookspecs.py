@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.base import Provider
     from pytest_k8sha.disaster_recovery.databases.base import Plug

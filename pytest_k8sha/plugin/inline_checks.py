@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import inspect
 import runpy
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from difflib import get_close_matches
@@ -28,8 +29,6 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import INDEX_FILE, third_party_checks
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-
     import pytest
 
     from pytest_k8sha.clusters.cluster import Cluster

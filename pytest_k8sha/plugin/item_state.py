@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
@@ -12,9 +13,6 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import CheckSpec, spec_of
 from pytest_k8sha.rules.judge import Judge
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 ROOT = "_k8sha"
 TARGET = "_k8sha_target"

@@ -5,11 +5,10 @@ The terminal, JUnit XML and other plugins all read the same report object.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     import pytest
 
 _TEXTS = frozenset({"reason", "unfinished", "tables", "subject", "seen", "rule", "remedy", "name", "cause"})

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.plugin import whatif_options
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     import pytest
 
     from pytest_k8sha.core.model import Impact

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.text import printable
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     import pytest
 
 

@@ -10,6 +10,7 @@ import os
 import textwrap
 import threading
 from collections import Counter
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +20,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Mapping, Sequence
-
     from rich.console import Console, RenderableType
     from rich.live import Live
 

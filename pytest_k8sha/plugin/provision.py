@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from functools import partial
@@ -28,8 +29,6 @@ from pytest_k8sha.plugin.session import PROBE_IMAGE
 from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.plugin.session import Session

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+from collections.abc import Generator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from pytest_k8sha.plugin.verdicts import Verdicts
 from pytest_k8sha.plugin.waits import Waits
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from pytest_k8sha.plugin.results import Results
     from pytest_k8sha.plugin.session import Session
 

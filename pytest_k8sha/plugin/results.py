@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import platform
 from collections import Counter
+from collections.abc import Mapping
 from functools import cached_property
 from itertools import compress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -21,9 +23,6 @@ from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
 from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.reports.findings import History
     from pytest_k8sha.reports.model import ReportModel

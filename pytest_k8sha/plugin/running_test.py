@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -15,7 +16,6 @@ from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.clusters.cluster import Cluster

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -18,8 +19,6 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.plugin.options import Options
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.providers.registry import Registry

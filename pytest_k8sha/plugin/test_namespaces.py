@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Generator
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -13,8 +14,6 @@ from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.running_test import ClusterInTest
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session

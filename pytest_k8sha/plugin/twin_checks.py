@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Iterable
 from typing import TYPE_CHECKING
 
 import pytest
@@ -12,8 +13,6 @@ from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.suites.twin import allowed_checks
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable
-
     from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.judge import Judge

@@ -7,6 +7,7 @@ is usable and every remaining test needs one, the run ends at the first test.
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import pytest
@@ -15,8 +16,6 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -31,8 +32,6 @@ from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE, Unusable, require_u
 from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator
-
     from pytest_k8sha.clusters.kube.retries import Retries
     from pytest_k8sha.plugin.session import Session
 

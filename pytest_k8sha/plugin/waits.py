@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import TYPE_CHECKING
 
 import pytest
@@ -11,8 +12,6 @@ from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.progress import DISPLAY_DELAY
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.plugin.session import Session
 

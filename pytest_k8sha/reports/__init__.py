@@ -5,14 +5,13 @@ Importing this package is cheap: the template engine is imported only to render 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports.labels import badge
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.model import ReportModel
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.reports.timeline import Timeline
 from pytest_k8sha.reports.timeline_svg import Picture, draw
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.reports.model import Result
 

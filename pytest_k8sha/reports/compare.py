@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.reports.teams import comparable
 from pytest_k8sha.reports.timeline import Timeline, called, measured
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.reports.fields import Pair
     from pytest_k8sha.reports.model import ReportModel, Result
 

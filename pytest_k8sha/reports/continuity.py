@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 from pathlib import Path
 from statistics import fmean
 from string import Template
@@ -26,7 +27,6 @@ from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS
 from pytest_k8sha.reports import labels, pdf
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
     from datetime import date
 
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective

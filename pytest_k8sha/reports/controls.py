@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
@@ -12,8 +13,6 @@ from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io import models
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
 
 BUNDLED = Path(__file__).with_name("controls.yaml")

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.labels import listed
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.reports.model import ReportModel
 
 REHEARSALS = ("AVL-WIF-", "AVL-CHG-")

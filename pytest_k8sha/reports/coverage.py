@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import PLATFORM, Verdict
@@ -9,8 +10,6 @@ from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import stable
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import Finding, Result

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC
 from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.core.errors import UsageError
@@ -17,9 +19,7 @@ from pytest_k8sha.reports.merge import merge, recorded_result
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
     from datetime import datetime
-    from pathlib import Path
 
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Event, Objective, Step
 

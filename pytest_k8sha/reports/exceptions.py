@@ -8,8 +8,10 @@ subject without a verdict. An exception also covers what remains when its cause 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 from pydantic import BeforeValidator, Field, ValidationInfo, field_validator
@@ -32,9 +34,7 @@ from pytest_k8sha.reports.findings import (
 from pytest_k8sha.reports.teams import may_hide
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
     from datetime import date
-    from pathlib import Path
 
     from pytest_k8sha.reports.model import ReportModel
 

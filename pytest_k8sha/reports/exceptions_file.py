@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+from pathlib import Path
 
 from pytest_k8sha.core import files, limits, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.disaster_recovery.continuity import documents
 from pytest_k8sha.reports.exceptions import Rule, read
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 HEAD = "# Findings that are accepted until a date. `k8sha accept` adds to them.\nexceptions:\n"
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 from xml.etree import ElementTree as ET
@@ -18,9 +20,6 @@ from pytest_k8sha.reports.threshold import is_open, unproved
 from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-    from pathlib import Path
-
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ReportModel, Result
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
@@ -19,8 +20,6 @@ from pytest_k8sha.reports.owners import namespace_of
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator
-
     from pytest_k8sha.reports.model import ReportModel, Result
 
 VARIES = "…"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.reports import copies, fix_text
 from pytest_k8sha.reports.screen import wrap
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.core.fix import Change
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem

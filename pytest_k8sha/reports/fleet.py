@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.disaster_recovery.multicluster.cluster_status import VERBS
 from pytest_k8sha.disaster_recovery.multicluster.table import COLUMNS, FRAME, NAME, RIGHTS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.reports.model import Result
 
 SHOWN = 200

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
@@ -13,8 +14,6 @@ from pytest_k8sha.reports.summary import by_reason
 from pytest_k8sha.reports.threshold import is_open
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.reports.model import ReportModel, Result
 
 

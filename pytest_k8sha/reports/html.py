@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from base64 import b64encode
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cache
@@ -37,8 +38,6 @@ from pytest_k8sha.reports.usage import usages
 from pytest_k8sha.reports.whatif import answer, heat_map
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from jinja2 import Environment
 
     from pytest_k8sha.reports.compare import Comparison

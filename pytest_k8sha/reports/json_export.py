@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
@@ -14,8 +15,6 @@ from pytest_k8sha.reports.problems import problems, todo_list
 from pytest_k8sha.reports.summary import worst
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.findings import Offender

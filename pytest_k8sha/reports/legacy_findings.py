@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 import tomllib
+from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from functools import cache, lru_cache
 from pathlib import Path
@@ -18,8 +19,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.core.finding import Finding
 
 TABLE = Path(__file__).with_suffix(".toml")

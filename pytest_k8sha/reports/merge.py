@@ -10,8 +10,10 @@ of systems that are not on their cluster are set aside.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import lru_cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pydantic import TypeAdapter
@@ -32,9 +34,6 @@ from pytest_k8sha.reports.model import (
 from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
     from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
 
 _RESULT, _RUN, _TEARDOWN = TypeAdapter(Result), TypeAdapter(RunView), TypeAdapter(Teardown)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any
@@ -23,8 +24,6 @@ from pytest_k8sha.reports.totals import Totals as Totals
 from pytest_k8sha.rules.catalogue import Cause  # noqa: TC001 - pydantic reads the annotation
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.reports.owners import Owners
 
 SEVERITIES = ("critical", "high", "medium", "low", "")

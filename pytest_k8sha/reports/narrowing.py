@@ -8,16 +8,14 @@ findings can then cover one finding together, because closing access can merge o
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import product
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pytest_k8sha.core.model import ALL_NAMESPACES
 from pytest_k8sha.reports import legacy_findings
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
 
 _SEVERAL = "in several namespaces"
 _SCOPED = re.compile(rf"(.+) ({_SEVERAL}|in \S+|cluster-wide)")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -11,8 +12,6 @@ from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
 from pytest_k8sha.reports import legacy_findings
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.model import ObjectRef
 

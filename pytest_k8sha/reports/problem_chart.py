@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.problems import Consequence
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.reports.problems import Problem
 
 ROWS = 7

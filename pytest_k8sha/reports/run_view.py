@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated
+from pathlib import Path
+from typing import Annotated
 
 from pydantic import BeforeValidator
 
 from pytest_k8sha.reports.fields import Count, Else, Number, Words
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 _Texts = Annotated[tuple[Words, ...], Else(())]
 

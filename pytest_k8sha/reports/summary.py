@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.reports.labels import first_seen, headline, judged, listed, pl
 from pytest_k8sha.reports.model import severity_rank
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ClusterView, ReportModel, Result

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
@@ -19,8 +20,6 @@ from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.reports.model import Result, Selection
     from pytest_k8sha.reports.owners import Owners

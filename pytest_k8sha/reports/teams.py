@@ -5,6 +5,7 @@ It has their findings, and those of the cluster itself, which affect every team.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.reports.owners import TEAMS_FACT, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.reports.model import ReportModel, Result, RunView
     from pytest_k8sha.reports.owners import Owners
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,8 +23,6 @@ from pytest_k8sha.reports.totals import Totals
 from pytest_k8sha.reports.whatif import answer, answer_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.model import ReportModel, Result
     from pytest_k8sha.reports.problems import TodoItem

@@ -7,6 +7,7 @@ the page's script searches, filters and displays them. Both are made from the sa
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -18,8 +19,6 @@ from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.problems import Consequence, TodoItem, problems, todo_list
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem
 

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from pytest_k8sha.core.model import Verdict
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 
 class _Counted(Protocol):

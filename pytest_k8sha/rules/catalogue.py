@@ -5,10 +5,11 @@ from __future__ import annotations
 import importlib.util
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import KW_ONLY, asdict, dataclass, field, replace
 from functools import update_wrapper
 from inspect import signature
+from pathlib import Path
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args
 
@@ -16,9 +17,6 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.core.finding import Finding
 
 ATTRIBUTE = "__k8sha_check__"

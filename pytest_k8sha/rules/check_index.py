@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable, Mapping
 from functools import cache, partial
 from importlib import import_module
 from inspect import unwrap
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.catalogue import Catalogue, Cause, CheckSpec, spec_of
 from pytest_k8sha.rules.system_checks import third_party_checks
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.core.finding import Finding
 
 PATH = Path(__file__).with_suffix(".json")

@@ -4,6 +4,7 @@ Other errors are not denials."""
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -11,8 +12,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.core.finding import Details
     from pytest_k8sha.rules.judge import Judge
 

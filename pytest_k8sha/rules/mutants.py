@@ -6,7 +6,9 @@ import copy
 import os
 import re
 import shutil
+from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
@@ -20,9 +22,6 @@ from pytest_k8sha.core.yaml_io import models
 from pytest_k8sha.rules.catalogue import ID_PATTERN
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.manifests import Manifest
     from pytest_k8sha.rules.catalogue import CheckSpec
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Impact
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.catalogue import SUITES
 from pytest_k8sha.rules.check_index import installed_checks
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
     from pytest_k8sha.rules.catalogue import CheckSpec
 
 NAME = "k8sha-observe"

@@ -6,7 +6,7 @@ of third-party systems, so pytest and every subcommand find them in the same way
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +18,6 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, include, spec_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from pytest_k8sha.clusters.capabilities import Capabilities
     from pytest_k8sha.core.registry import System
     from pytest_k8sha.rules.catalogue import CheckSpec

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +12,6 @@ from pytest_k8sha.clusters.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.undo import Way, Ways
 

@@ -6,6 +6,7 @@ A replacement is a copy of the running pod, so it keeps what mutating webhooks a
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +20,6 @@ from pytest_k8sha.whatif import stateful_sets
 from pytest_k8sha.whatif.outcomes import Cause
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.replicas import Replica, Source

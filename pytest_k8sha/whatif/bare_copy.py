@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -25,8 +26,6 @@ from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.providers.base import Faults
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
+from collections.abc import Iterable
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from pytest_k8sha.whatif.outcomes import CAPACITY, Shortage
 from pytest_k8sha.whatif.replicas import accepts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.outcomes import Outcome
     from pytest_k8sha.whatif.replicas import Replica

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.rules.workloads import node_roles
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from collections.abc import Set as AbstractSet
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 _STATELESS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")

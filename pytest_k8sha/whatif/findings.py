@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -13,8 +14,6 @@ from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.outcomes import Effect, Outcome
 

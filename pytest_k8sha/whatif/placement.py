@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import is_ready, name_of
@@ -12,8 +13,6 @@ from pytest_k8sha.whatif import stripped_objects
 from pytest_k8sha.whatif.pod_watch import TIMEOUT, PodWatch
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.store import Store

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -13,8 +14,6 @@ from pytest_k8sha.whatif.admission import other_scheduler
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, Effect
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.admission import Admission
     from pytest_k8sha.whatif.placement import Placement

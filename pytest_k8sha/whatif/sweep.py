@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Iterable
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -14,8 +15,6 @@ from pytest_k8sha.whatif.replicas import Source
 from pytest_k8sha.whatif.rescheduling import Rescheduling
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable
-
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.outcomes import Outcome, Scenario

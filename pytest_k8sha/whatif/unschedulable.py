@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
 if TYPE_CHECKING:
-    from collections.abc import Set as AbstractSet
-
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _RULES = {

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Literal
 
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha import Cluster, Judge
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.disaster_recovery.databases.operators import Database

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 import pytest
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads.model import Inventory  # noqa: TC001 - pytest
 from pytest_k8sha.suites.availability import draining, node_loss, power_loss
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha import Cluster, Judge
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.catalogue import include
 from pytest_k8sha.suites.availability import rehearsed_losses
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha import Cluster
     from pytest_k8sha.whatif.sweep import Sweep
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,9 +12,6 @@ LOCK_TTL = 900.0
 """Seconds until the lock of a drill expires, if its process is killed."""
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from pytest_k8sha import Cluster, Fleet
     from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan, Plan
     from pytest_k8sha.suites.restore.manifests import BackupInspection

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import pytest
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.tenancy.network.survey import survey as run_survey
 from pytest_k8sha.suites.tenancy import network, network_policies, pod_startup_window, written_connections
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha import Cluster, Tenant
 
 

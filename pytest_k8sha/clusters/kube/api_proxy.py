@@ -10,7 +10,9 @@ import contextlib
 import json
 import secrets
 import threading
+from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs
 
@@ -22,9 +24,6 @@ from pytest_k8sha.core import files, yaml_io
 from pytest_k8sha.core.errors import ImpactRefused, K8shaError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
     import urllib3
 
     from pytest_k8sha.clusters.kube.client import Client

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from pytest_k8sha.clusters.kube.objects import controller
@@ -10,9 +12,6 @@ from pytest_k8sha.core.fix import Change
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-    from pathlib import Path
-
     ObjectsOfKind = Callable[[str, str], Iterable[Mapping[str, Any]]]
 
 

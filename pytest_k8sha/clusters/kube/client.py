@@ -10,6 +10,8 @@ import json
 import ssl
 import threading
 from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
@@ -26,9 +28,6 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-    from pathlib import Path
-
     from kubernetes.client import ApiClient
 
     from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, Credential

@@ -5,8 +5,10 @@ from __future__ import annotations
 import ssl
 import threading
 from base64 import b64decode, b64encode
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlsplit
 
@@ -18,9 +20,6 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-    from pathlib import Path
-
     from kubernetes.client import ApiClient, Configuration
 
 POOL = 32

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from math import inf
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _MARGIN = 10.0
 """Seconds before its expiry at which a credential is renewed, to allow for the latency of a request."""

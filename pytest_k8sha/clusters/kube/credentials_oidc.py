@@ -9,8 +9,9 @@ from __future__ import annotations
 import base64
 import json
 import ssl
+from collections.abc import Mapping
 from http.client import HTTPException
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.error import HTTPError
 from urllib.parse import quote_plus, urlencode
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
@@ -18,9 +19,6 @@ from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _TIMEOUT = 30.0
 _LEEWAY = 10.0

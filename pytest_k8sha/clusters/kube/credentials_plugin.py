@@ -8,17 +8,15 @@ import os
 import shutil
 import sys
 from base64 import b64encode
+from collections.abc import Callable, Mapping
 from datetime import datetime
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.credential_source import Credential
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, ProgramUnavailable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 TIMEOUT = 120.0
 """Seconds for a plugin, which may wait for the user to log in."""

@@ -12,20 +12,18 @@ import json
 import re
 import socket
 import ssl
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.kube.tls import closing
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
 from pytest_k8sha.core.model import Impact
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
 
 TIMEOUT = 3.0
 """The request timeout in seconds. A member without quorum takes 7 s to time out a linearizable request."""

@@ -5,6 +5,7 @@ Starting a command costs a connection and a process; a session shares them among
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.execute import ERROR_CHANNEL, connect, exit_code
@@ -12,8 +13,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, TransportError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
 
 

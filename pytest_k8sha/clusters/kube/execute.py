@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
 
 

@@ -6,6 +6,7 @@ Their responses can be streams, tables or protobuf, so the same Secrets are read
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, urlsplit
@@ -14,8 +15,6 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.safety.guard import Target
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from kubernetes.client import ApiClient
 
     from pytest_k8sha.clusters.kube.client import Client

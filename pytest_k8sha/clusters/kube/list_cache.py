@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import marshal
 import threading
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -12,8 +13,6 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable
-
     from pytest_k8sha.clusters.kube.client import Client
 
 Objects = list[dict[str, Any]]

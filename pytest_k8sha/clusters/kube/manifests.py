@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import garbage_collection
@@ -16,9 +18,6 @@ from pytest_k8sha.core.yaml_io.encoding import text_of as text_of
 from pytest_k8sha.core.yaml_io.encoding import undecodable as undecodable
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.core.yaml_io.values import Lines
 
 Manifest = dict[str, Any]

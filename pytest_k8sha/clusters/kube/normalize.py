@@ -8,15 +8,13 @@ from __future__ import annotations
 
 import copy
 import json
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_terminated, labels_of
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core.add_ons import IgnoredMetadata
 from pytest_k8sha.core.registry import ExtensionPoint
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 Object = dict[str, Any]
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.discovery import Kind, Requests
     from pytest_k8sha.clusters.kube.watch import Event
 

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, TransportError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     import urllib3
 
 LONGEST_MESSAGE = 20_000

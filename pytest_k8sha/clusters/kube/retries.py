@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable
+from typing import TypeVar
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 __tracebackhide__ = True
 

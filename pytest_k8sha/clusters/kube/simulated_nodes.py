@@ -5,13 +5,12 @@ A request for a pod's log, exec, attach, port-forward or proxy would make the AP
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError, NodesSimulated
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.kube.discovery import Requests
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here

@@ -9,17 +9,15 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode, b64encode
+from collections.abc import Mapping
 from functools import cache
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.credential_source import Credential, CredentialSource
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 FILE_PERIOD = 60.0
 """Seconds for which the content of a credential file is cached."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, TransportError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.discovery import Kind, Requests
 
 SILENCE = 10.0

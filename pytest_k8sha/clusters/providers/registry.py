@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import Provider
@@ -10,8 +11,6 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.providers.base import Progress
 
 PROVIDERS: ExtensionPoint[Provider] = ExtensionPoint("Provider", Provider)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import shlex
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_of_command
@@ -14,9 +16,6 @@ from pytest_k8sha.core import temporary, yaml_io
 from pytest_k8sha.core.errors import KindNotServed, ProgramUnavailable
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.client import Client
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.simulated_nodes import require_real_node
@@ -9,8 +10,6 @@ from pytest_k8sha.core.errors import K8shaError, NodesSimulated
 from pytest_k8sha.core.safety.secret_masks import Masks
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -11,7 +12,6 @@ from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
     import socket
-    from collections.abc import Callable
 
     from pytest_k8sha.clusters.kube.forward import Forward
 

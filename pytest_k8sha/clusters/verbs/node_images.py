@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -14,8 +15,6 @@ from pytest_k8sha.core.errors import ImpactRefused, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.clusters.providers.base import ClusterState
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here

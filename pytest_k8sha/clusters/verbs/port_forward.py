@@ -6,14 +6,12 @@ import contextlib
 import select
 import socket
 import threading
-from typing import TYPE_CHECKING, Any, Self
+from collections.abc import Callable
+from typing import Any, Self
 
 from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 HOST = "127.0.0.1"
 CONNECT_TIMEOUT = 15.0

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import shutil
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ProgramUnavailable
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

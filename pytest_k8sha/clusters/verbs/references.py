@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -9,8 +10,6 @@ from pytest_k8sha.core.errors import KindNotServed, UsageError
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.resources import Object, Resource

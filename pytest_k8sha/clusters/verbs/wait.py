@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -15,8 +16,6 @@ from pytest_k8sha.core.errors import ApiError, KindNotServed, WaitFailed
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.conditions import Goal

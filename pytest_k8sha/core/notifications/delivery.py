@@ -9,6 +9,7 @@ import json
 import smtplib
 import ssl
 import urllib.request
+from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from email.message import EmailMessage
@@ -23,8 +24,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.safety.redact import Redactor
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.core.notifications.receivers import Receiver
 
 TIMEOUT = 10.0

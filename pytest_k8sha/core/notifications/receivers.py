@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, parse_qs, unquote, urlsplit
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 VARIABLE = "K8SHA_NOTIFY"
 

@@ -7,12 +7,10 @@ import gzip
 import lzma
 import os
 import tarfile
-from typing import IO, TYPE_CHECKING, Any, cast
+from pathlib import Path
+from typing import IO, Any, cast
 
 from pytest_k8sha.core import limits
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 _COMPRESSIONS: dict[bytes, Any] = {b"\x1f\x8b": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import threading
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote, unquote
@@ -17,8 +18,6 @@ from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Run
 from pytest_k8sha.core.safety import secret_values
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha.core.safety.journal import Journal
 
 READING = frozenset({"GET", "HEAD", "OPTIONS"})

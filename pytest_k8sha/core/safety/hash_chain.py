@@ -16,8 +16,10 @@ import fcntl
 import os
 import threading
 from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock, commands, limits
@@ -30,8 +32,6 @@ from pytest_k8sha.core.safety.record_line import Line as Line  # noqa: TC001 - a
 from pytest_k8sha.core.safety.redact import Redactor
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-    from pathlib import Path
     from types import TracebackType
 
 DRILL_KINDS = ("drill.start", "drill.step", "drill.event", "drill.objective", "drill.end")

@@ -16,17 +16,15 @@ from __future__ import annotations
 
 import json
 import threading
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.safety.jsonl import Lines
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-    from pathlib import Path
 
 
 @dataclass

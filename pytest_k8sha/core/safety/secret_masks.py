@@ -4,13 +4,11 @@ of ConfigMap keys, environment variables and annotations whose name indicates a 
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.safety.secret_values import values_in
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
 
 LONGEST = 8192
 """The maximum length of a masked value; a longer one, such as a release of a deployment tool, is not a credential."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 import base64
 import json
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -18,8 +19,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.safety.redact import MASK, MIN_SECRET, is_credential, mask_spans
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.model import Run
 
 MAX_CREDENTIAL = 8 * 1024

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.core import limits
@@ -12,9 +14,6 @@ from pytest_k8sha.core.yaml_io.parser import InvalidYaml, parse_with
 from pytest_k8sha.core.yaml_io.values import Builder
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.core.yaml_io.values import Lines, Scalars
 
 T = TypeVar("T")

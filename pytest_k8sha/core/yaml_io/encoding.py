@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import codecs
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 
 def read(path: Path) -> str:

@@ -6,6 +6,8 @@ and reports the errors to its `pytest_k8sha.core.yaml_io.documents.Document`.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
@@ -17,9 +19,6 @@ from pytest_k8sha.core.yaml_io.encoding import read
 from pytest_k8sha.core.yaml_io.parser import odd_character
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.core.yaml_io.documents import FieldError
 
 Model = TypeVar("Model", bound=BaseModel)

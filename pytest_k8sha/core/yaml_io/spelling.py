@@ -4,14 +4,12 @@ would accept false as 0 and 1.3 as "1.3"."""
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from pydantic import ValidationError
 
 from pytest_k8sha.core.yaml_io.values import Lines
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 
 def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:

@@ -7,18 +7,16 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from sys import intern
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events, parse_with
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 Scalar = str | int | float | bool | None
 Span = tuple[int, int, int, int]

@@ -4,15 +4,13 @@ five times the memory."""
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, Literal
+from collections.abc import Iterator
+from typing import Any, Literal
 
 import yaml
 from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
 
 from pytest_k8sha.core.yaml_io.parser import QUOTE_IT, InvalidYaml
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 Scalars = Literal["kubernetes", "unambiguous", "text"]
 """How scalars without quotes are read. Dates, ``12:30`` and ``=`` are always strings, and null is always null.

@@ -6,7 +6,7 @@ Every section is optional. Without a section, its checks create a backup themsel
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -19,9 +19,6 @@ from pytest_k8sha.core.plan_file import Part, Seconds, paths, placed
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 BUMP = 1_000_000_000
 """The number of revisions that a restore skips. At 1,500 changes per second, a cluster takes a week to use them

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
 from datetime import datetime
 from math import inf, log10
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -12,9 +14,6 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.rules.judge import Judge
 
 RTO = "RTO"

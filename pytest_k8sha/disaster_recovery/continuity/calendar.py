@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import uuid
 from collections import Counter
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Literal
@@ -16,7 +17,6 @@ from pytest_k8sha.disaster_recovery.continuity.history import carried_out, outco
 from pytest_k8sha.disaster_recovery.continuity.schedule import PlannedDrill
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
     from datetime import date
 
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult

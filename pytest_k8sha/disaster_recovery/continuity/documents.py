@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import garbage_collection, yaml_io
@@ -16,9 +18,6 @@ from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.disaster_recovery.continuity.entries import SPELLINGS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator
-    from pathlib import Path
-
     from pytest_k8sha.core.yaml_io.documents import Field
     from pytest_k8sha.core.yaml_io.models import Model
     from pytest_k8sha.core.yaml_io.tree import Node

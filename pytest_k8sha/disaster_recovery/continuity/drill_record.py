@@ -7,9 +7,11 @@ A drill writes ``drill.start``, then ``drill.step``, ``drill.event`` and ``drill
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from typing import TYPE_CHECKING, Any, ClassVar, Literal
+from pathlib import Path
+from typing import Any, ClassVar, Literal
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, TypeAdapter, ValidationError
 
@@ -18,10 +20,6 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.faults.probes.interval import Interval
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 VERSION = 1
 """The format version of drill lines. Adding an optional field does not change it. Readers reject newer versions."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import contextmanager
 from difflib import SequenceMatcher
 from typing import TYPE_CHECKING, Any
@@ -12,8 +13,6 @@ from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.disaster_recovery.continuity import documents
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.disaster_recovery.continuity.documents import Document
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from pytest_k8sha.clusters.kube import manifests
@@ -14,9 +16,6 @@ from pytest_k8sha.disaster_recovery.continuity import bia, documents, improvemen
 from pytest_k8sha.disaster_recovery.continuity.entries import similar_key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.continuity.documents import Document
     from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement, Tracking
     from pytest_k8sha.disaster_recovery.continuity.incidents import Incident, Log

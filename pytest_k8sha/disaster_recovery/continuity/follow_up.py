@@ -5,7 +5,9 @@ from __future__ import annotations
 import fcntl
 import os
 import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString
@@ -18,9 +20,6 @@ from pytest_k8sha.disaster_recovery.continuity.editing import edited
 from pytest_k8sha.disaster_recovery.continuity.history import History, cluster_uids
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding, DrillResult
     from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement
 

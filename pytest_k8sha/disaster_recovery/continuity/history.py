@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -13,7 +14,6 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
     from datetime import date
 
 DEFAULT = Path("k8sha-out")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
@@ -11,7 +12,6 @@ from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.disaster_recovery.continuity.entries import Date, Entry, Level, Time, cycle, plain_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from datetime import date
 
     from pytest_k8sha.disaster_recovery.continuity.documents import Document

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
@@ -9,7 +10,6 @@ from pydantic import BeforeValidator, Field
 from pytest_k8sha.disaster_recovery.continuity.entries import ASSUMED_UTC, Entry, Time, plain_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from datetime import datetime
 
     from pytest_k8sha.disaster_recovery.continuity.documents import Document

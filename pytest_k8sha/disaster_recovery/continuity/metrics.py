@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from functools import reduce
 from operator import getitem
 from typing import TYPE_CHECKING, Any, get_args
@@ -14,8 +15,6 @@ from pytest_k8sha.disaster_recovery.continuity.entries import plain_text
 from pytest_k8sha.disaster_recovery.continuity.improvements import Status
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.disaster_recovery.continuity.documents import Document
     from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement, Tracking

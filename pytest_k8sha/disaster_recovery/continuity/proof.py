@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta
 from typing import TYPE_CHECKING
@@ -12,7 +13,6 @@ from pytest_k8sha.disaster_recovery.continuity.history import against, cluster_u
 from pytest_k8sha.disaster_recovery.continuity.improvements import Criteria
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from datetime import date
 
     from pytest_k8sha.core.safety.hash_chain import Line, RecordFile

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -18,7 +19,6 @@ from pytest_k8sha.core.yaml_io.encoding import decoded
 from pytest_k8sha.disaster_recovery.continuity.history import against, carried_out, cluster_uids
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
     from datetime import date
 
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Service

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.plan_file import duration
@@ -15,7 +16,6 @@ from pytest_k8sha.disaster_recovery.continuity.improvements import PASSED
 from pytest_k8sha.disaster_recovery.continuity.metrics import outdated
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
     from datetime import date
 
     from pytest_k8sha.core.errors import FileProblem

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pydantic import Field
@@ -10,8 +11,6 @@ from pydantic import Field
 from pytest_k8sha.disaster_recovery.continuity.entries import Date, Entry, Length
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.disaster_recovery.continuity.documents import Document
 
 KEYS = ("annual_drills",)

@@ -5,13 +5,11 @@ Each adapter also has all attributes of the object that it wraps, because a proj
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.disaster_recovery.databases.database import database_ref
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
 
 
 def as_operator(operator: Any, error: type[Exception]) -> Any:

@@ -5,13 +5,12 @@ The checks use the protocols of `pytest_k8sha.disaster_recovery.databases.operat
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.disaster_recovery.databases.operators import SplitBrain as SplitBrain
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.writer import Writer
     from pytest_k8sha.faults.probes.writes import Record

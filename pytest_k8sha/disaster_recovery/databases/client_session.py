@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from pytest_k8sha.clusters.kube.exec_session import CommandEnded, ExecSession
@@ -12,8 +13,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.stores import SqlRefused
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
 
 CONNECT_TIMEOUT = 30.0

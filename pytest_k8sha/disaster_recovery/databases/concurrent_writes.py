@@ -4,11 +4,13 @@ leader."""
 from __future__ import annotations
 
 from bisect import bisect
+from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby, pairwise
 from math import inf
+from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
@@ -24,8 +26,6 @@ from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split
 from pytest_k8sha.faults.probes.writes import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
     from types import TracebackType
 
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database

@@ -5,14 +5,13 @@ Discovery, test tables, replication checks and fault trials are built on this, a
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.writes import Record

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
@@ -24,8 +25,6 @@ from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites, Overlap
     from pytest_k8sha.disaster_recovery.databases.engine import Replication

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
@@ -16,8 +17,6 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.tenancy.subjects import about
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
     from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

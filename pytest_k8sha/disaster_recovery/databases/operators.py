@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
@@ -18,8 +19,6 @@ from pytest_k8sha.disaster_recovery.databases.database import read_table as read
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 

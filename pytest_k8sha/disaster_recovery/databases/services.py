@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -12,8 +13,6 @@ from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 

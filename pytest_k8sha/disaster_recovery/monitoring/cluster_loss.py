@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from math import inf
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -13,9 +15,6 @@ from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.monitoring.plan import MonitoredCluster, MonitoringPlan
     from pytest_k8sha.faults.probes.metric_sources import MetricsClient

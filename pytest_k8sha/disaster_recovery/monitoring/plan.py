@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from pytest_k8sha.disaster_recovery.failover.plan import Loss, is_call
 from pytest_k8sha.faults.probes.metric_sources import MetricsServer
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     Problem = tuple[tuple[str | int, ...], str]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from email.utils import parsedate_to_datetime
@@ -26,8 +27,6 @@ from pytest_k8sha.rules.workloads import node_lifecycle
 from pytest_k8sha.rules.workloads.model import controller, is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
 

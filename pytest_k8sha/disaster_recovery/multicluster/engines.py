@@ -7,6 +7,7 @@ A system adds engines through `FEDERATION_ENGINES`, a pytest plugin through ``py
 from __future__ import annotations
 
 import copy
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
@@ -16,8 +17,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
 
     Make = Callable[[Mapping[str, Cluster]], "FederationEngine"]

@@ -6,6 +6,7 @@ Every part is optional. Without it, its checks create their own objects or are n
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
 
@@ -20,8 +21,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.address_ranges import networks_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     Mistake = tuple[tuple[str | int, ...], str]
 
 T = TypeVar("T")

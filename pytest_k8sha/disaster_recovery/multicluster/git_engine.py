@@ -7,6 +7,7 @@ add the content as Kustomize patches.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -14,8 +15,6 @@ from pytest_k8sha.disaster_recovery.multicluster.engines import customize_for_cl
 from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.disaster_recovery.multicluster.engines import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import SourcePlan
     from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement

@@ -7,6 +7,7 @@ that the run owns and journals everything that a trial touches.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -19,8 +20,6 @@ from pytest_k8sha.disaster_recovery.multicluster.engines import put, take
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, Object
 

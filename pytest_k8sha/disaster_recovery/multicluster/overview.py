@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -15,8 +16,6 @@ from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, look
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 TIMEOUT = 10.0

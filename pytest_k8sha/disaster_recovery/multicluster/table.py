@@ -3,11 +3,10 @@ access."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, Remark
 

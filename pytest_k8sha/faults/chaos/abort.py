@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import re
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.windows import quantile
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.sample import Sample
 

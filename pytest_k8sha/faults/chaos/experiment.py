@@ -7,8 +7,10 @@ If the effect of the fault cannot be measured, the experiment is inconclusive. T
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -21,9 +23,7 @@ from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
     from contextlib import AbstractContextManager
-    from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import ChaosEngine, Plan, Target

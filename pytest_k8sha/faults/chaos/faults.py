@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine, node_fault_spec
@@ -10,8 +11,6 @@ from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.spec import order
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import ChaosEngine
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide

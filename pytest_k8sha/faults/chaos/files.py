@@ -6,8 +6,10 @@ is reported with its line.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse_file
@@ -17,10 +19,6 @@ from pytest_k8sha.faults.chaos.lint import k8sha_experiment
 from pytest_k8sha.faults.chaos.lint.linter import Linter
 from pytest_k8sha.faults.chaos.manifests import checked, format_of, spec_from_manifest
 from pytest_k8sha.faults.chaos.spec import API_VERSION, CHAOS_MANIFESTS, KIND, ExperimentSpec
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 
 def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:

@@ -8,8 +8,10 @@ renewing it, because a test may hold a fault for any length of time.
 from __future__ import annotations
 
 import threading
+from collections.abc import Mapping
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from filelock import FileLock, Timeout
@@ -23,8 +25,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.control_plane import age, server_time
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
     from types import TracebackType
 
     from pytest_k8sha.clusters.cluster import Cluster

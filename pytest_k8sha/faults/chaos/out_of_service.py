@@ -5,6 +5,7 @@ https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-gr
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -13,8 +14,6 @@ from pytest_k8sha.clusters.undo_names import OUT_OF_SERVICE
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 KEY = "node.kubernetes.io/out-of-service"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import random
 from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import controller, is_being_deleted, labels_of, value_at
@@ -23,8 +24,6 @@ from pytest_k8sha.rules.workloads.model import is_serving, is_terminated
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
     from pytest_k8sha.faults.chaos.engine import Candidates
     from pytest_k8sha.faults.chaos.spec import Choice, ExperimentSpec, Pods
     from pytest_k8sha.rules.workloads.model import Workload

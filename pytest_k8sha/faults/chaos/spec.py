@@ -6,8 +6,9 @@ ambiguous.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer, WithJsonSchema, model_validator
 
@@ -15,9 +16,6 @@ from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 API_VERSION, KIND = "k8sha.dev/v1", "K8shaExperiment"
 

@@ -7,6 +7,7 @@ name, node and volumes, and its controller does not replace it.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +20,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
 

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from pytest_k8sha.rules.lint.engine.structure import nearest
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
 
 GROUP = "k8sha.dev"
 

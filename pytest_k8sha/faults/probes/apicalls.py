@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import math
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -22,8 +23,6 @@ from pytest_k8sha.faults.probes.protocols import NONCE, Result
 from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from kubernetes.client import ApiClient
 
 _KINDS = {"refused": Outcome.REFUSED, "reset": Outcome.RESET, "timeout": Outcome.TIMEOUT, "truncated": Outcome.WRONG}

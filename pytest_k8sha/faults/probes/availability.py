@@ -7,6 +7,7 @@ import math
 import os
 import sys
 import threading
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count, pairwise
@@ -26,7 +27,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.windows import blind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
     from types import TracebackType
 
     from pytest_k8sha.core.safety.journal import Journal

@@ -7,6 +7,7 @@ the administrator's credentials, because the stable address reaches only one at 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -24,8 +25,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 SERVER_NAME = "kubernetes.default.svc"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Container, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.model import ZONE
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Container, Iterable
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 

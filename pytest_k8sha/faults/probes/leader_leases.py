@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.control_plane import LEASE_SECONDS, OPENSHIFT, age, ahead
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
 
 
 def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, operator: str = "") -> Iterator[Finding]:

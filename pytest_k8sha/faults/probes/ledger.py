@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import json
 import threading
+from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from hashlib import sha256
@@ -28,8 +29,6 @@ from pytest_k8sha.faults.probes import sample
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Iterator, Sequence
-
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.loss import Loss, Reading
     from pytest_k8sha.faults.probes.writes import Record

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Callable, Sequence
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.faults.probes.ledger import Ledger
     from pytest_k8sha.faults.probes.writes import Record
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from math import inf
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -15,9 +17,6 @@ from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.faults.probes.writes import Record
     from pytest_k8sha.rules.judge import Judge
 

@@ -3,6 +3,7 @@ servers."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -16,8 +17,6 @@ from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.rules.workloads import node_roles
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 

@@ -10,6 +10,7 @@ result = measurement.result()
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
@@ -23,7 +24,6 @@ from pytest_k8sha.faults.probes.outage import Fault, span
 from pytest_k8sha.faults.probes.writer import LedgerWriter
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.faults.probes.availability import Probe

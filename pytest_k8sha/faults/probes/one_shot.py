@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
+from collections.abc import Mapping, Sequence
 from statistics import median
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -13,8 +14,6 @@ from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.sender import asker
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.faults.probes.protocols import Result
 
 TIMEOUT = 10.0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -17,8 +18,6 @@ from pytest_k8sha.faults.probes.steady_errors import SteadyErrors
 from pytest_k8sha.faults.probes.windows import blind, course, quantile
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.faults.probes.objective import Clause
     from pytest_k8sha.faults.probes.sample import Sample
     from pytest_k8sha.faults.probes.windows import Course, Window

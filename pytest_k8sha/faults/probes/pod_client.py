@@ -17,8 +17,9 @@ import select
 import socket
 import threading
 from collections import deque
+from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
 from pytest_k8sha.clusters.kube.http_response import read
@@ -30,9 +31,6 @@ from pytest_k8sha.faults.probes.pod_requests import KINDS, Dialled
 from pytest_k8sha.faults.probes.protocols import Result
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.tenancy.network.agnhost import dialled
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 TUNNEL_RATE = 10.0
 """Commands per second on one tunnel: the agent waits 5 s for an unresponsive target, and a tunnel has 60 streams."""

@@ -12,15 +12,13 @@ connections, which a probe must not do, so it is only for single requests.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, Protocol
+from collections.abc import Mapping, Sequence
+from typing import Any, Protocol
 from urllib.parse import quote
 
 from pytest_k8sha.faults.probes.protocols import NONCE, Names, Result, Web, refusal
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, dial
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 OPENED = ("EOF", "read tcp ", "write tcp ", "transport connection broken")
 """Errors of the agent's client that show that a connection was open, and ended immediately or without HTTP."""

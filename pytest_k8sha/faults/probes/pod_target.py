@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -13,8 +14,6 @@ from pytest_k8sha.faults.probes.pod_requests import KINDS
 from pytest_k8sha.faults.probes.target import NONCE, Target
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 FASTEST = 50.0

@@ -12,15 +12,13 @@ import json
 import secrets
 import socket
 import ssl
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.http_response import read
 from pytest_k8sha.faults.probes.sample import Outcome
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 OWN_TROUBLE = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EADDRINUSE}

@@ -19,17 +19,15 @@ import selectors
 import shutil
 import sys
 import threading
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from pytest_k8sha.core import clock, processes
 from pytest_k8sha.faults.probes.keepalive import Held
 from pytest_k8sha.faults.probes.protocols import Names, Port, Result, Web, failure
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.standby import WithStandby
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 OWNER_GONE = "owner gone"
 HEAD_START = 0.02

@@ -7,14 +7,13 @@ explain all writes, so that it reports only changes that must have happened.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.probes.writes import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from pytest_k8sha.faults.probes.writes import Attempt
 
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.faults.probes.protocols import Result, Web
 from pytest_k8sha.faults.probes.sample import Outcome
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 class WithStandby:

@@ -6,6 +6,7 @@ omitted, which widens these bounds.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Self
@@ -19,8 +20,6 @@ from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.workloads.model import Workload
 

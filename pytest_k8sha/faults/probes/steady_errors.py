@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from typing import TYPE_CHECKING
@@ -10,8 +11,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.faults.probes.sample import Sample
 
 MIN_REQUESTS = 30

@@ -10,6 +10,7 @@ import base64
 import binascii
 import json
 import re
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.execute import execute
@@ -19,8 +20,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
 
 TIMEOUT = 5.0

@@ -7,6 +7,8 @@ unknown end is None.
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.errors import UsageError
@@ -15,9 +17,6 @@ from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.windows import quantile
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
-
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.objective import Objective
     from pytest_k8sha.faults.probes.outage import Judgement, Outage

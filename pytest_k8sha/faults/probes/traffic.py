@@ -7,6 +7,7 @@ pods, because the trial might not affect those. The cluster's own rules choose t
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any, Self
@@ -21,7 +22,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.service_frontends import PATH, RATE, TIMEOUT
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.clusters.cluster import Cluster

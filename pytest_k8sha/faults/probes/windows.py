@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_right
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import TYPE_CHECKING
@@ -19,8 +20,6 @@ from pytest_k8sha.faults.probes.interval import Interval, covered
 from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.faults.probes.sample import Sample
 
 BLIND = 1.0

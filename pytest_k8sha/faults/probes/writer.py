@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core import clock
@@ -12,7 +13,6 @@ from pytest_k8sha.faults.probes.outage import Outage
 from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
     from types import TracebackType
     from typing import Self
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import threading
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -29,8 +30,6 @@ from pytest_k8sha.rules.workloads.inventory import KINDS
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -21,8 +22,6 @@ from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.resilience_verbs import TrafficSpec
     from pytest_k8sha.faults.probes.availability import Probe

@@ -6,17 +6,14 @@ import io
 import lzma
 import tarfile
 import zlib
+from collections.abc import Mapping
 from hashlib import sha256
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from pytest_k8sha.core import clock, limits
 from pytest_k8sha.core import files as _files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.safety.archives import Archive, unpacked_too_large
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
 
 SUMS, SIGNATURE, TIMESTAMP = "SHA256SUMS", "SHA256SUMS.sig", "SHA256SUMS.sig.tsr"
 ENVELOPE, PUBLIC_KEY = "statement.dsse.json", "public-key.pem"

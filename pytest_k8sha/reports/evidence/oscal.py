@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import uuid
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
@@ -21,8 +22,6 @@ from pytest_k8sha.reports.drill import DrillReport
 from pytest_k8sha.reports.evidence.oscal_integrity import NAMESPACE, PLAN, RESULTS, STATES, VERSION, problems
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.reports.controls import ControlMapping
     from pytest_k8sha.reports.model import ReportModel

@@ -4,13 +4,11 @@ verdict."""
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 from urllib.parse import unquote
 
 from pytest_k8sha.core.model import Verdict
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
 
 VERSION = "1.2.1"
 NAMESPACE = "https://k8sha.dev/ns/oscal"

@@ -8,7 +8,9 @@ signature.
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__, reports
@@ -19,9 +21,6 @@ from pytest_k8sha.reports import drill as drill_report
 from pytest_k8sha.reports.evidence import archive, oscal, sources, timestamp
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.reports.evidence.signing import PublicKey, SigningKey
     from pytest_k8sha.reports.model import ReportModel

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Mapping
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -21,9 +23,6 @@ from pytest_k8sha.core import commands, limits
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
 PAYLOAD_TYPE = "application/vnd.in-toto+json"

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import limits, temporary
 from pytest_k8sha.core.errors import UsageError
@@ -16,9 +16,6 @@ from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports import drill as drill_report
 from pytest_k8sha.reports.evidence import archive
 from pytest_k8sha.reports.evidence.withholding import Pseudonyms
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
 
 
 @dataclass

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -21,7 +22,6 @@ from pytest_k8sha.reports.evidence.der import with_sorted_sets
 
 if TYPE_CHECKING:
     from datetime import datetime
-    from pathlib import Path
 
 TIMEOUT = 30.0
 _GRANTED = 0

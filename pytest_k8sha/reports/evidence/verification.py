@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
@@ -15,9 +17,6 @@ from pytest_k8sha.reports.evidence.archive import ENVELOPE, PUBLIC_KEY, SIGNATUR
 from pytest_k8sha.reports.evidence.signing import PREDICATE_TYPE, PublicKey
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from cryptography.x509 import Certificate
 
 

@@ -9,12 +9,10 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections import Counter
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from pytest_k8sha.core.safety import hash_chain, record_line
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
 
 _ROLES = frozenset({"operator", "witness", "approver", "owner", "participants", "answered_by"})
 _FIXED = frozenset(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
@@ -11,8 +12,6 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.reports.fault_table.evidence import capabilities
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.reports.fault_table.evidence import Ref
 
 CHECKS = {

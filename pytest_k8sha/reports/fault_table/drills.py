@@ -6,6 +6,7 @@ from the copy of the drill file next to the record, if its digest is the recorde
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterator, Mapping
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
@@ -14,8 +15,6 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Step
 
 _KINDS = {"deployment": "Deployment", "statefulset": "StatefulSet"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -10,8 +11,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pytest_k8sha.reports import legacy_findings
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.core.model import ObjectRef
 
 FAULTS = ("pod", "update", "drain", "node", "zone", "dependency", "restore")

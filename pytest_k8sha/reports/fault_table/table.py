@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -13,7 +14,6 @@ from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.owners import Owners
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
     from datetime import datetime
 
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult

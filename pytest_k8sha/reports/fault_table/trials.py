@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from pytest_k8sha.reports.coverage import WORKLOAD_KINDS, all_kept
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits, moment
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
     from pytest_k8sha.reports.model import Finding, Result
 
 

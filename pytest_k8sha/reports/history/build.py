@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -17,9 +19,7 @@ from pytest_k8sha.reports.model import severity_rank
 from pytest_k8sha.reports.owners import Owners
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
     from datetime import datetime
-    from pathlib import Path
 
     from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.reports.fault_table.evidence import Ref

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import statistics
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import SEVERITIES, severity_rank
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.reports.fault_table.table import FaultTable
     from pytest_k8sha.reports.history.tracker import Case

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
@@ -12,9 +14,6 @@ from pytest_k8sha.reports.fault_table.evidence import moment
 from pytest_k8sha.reports.merge import merge_files
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from pathlib import Path
-
     from pytest_k8sha.reports.model import ReportModel
 
 SAME_NIGHT = timedelta(hours=12)

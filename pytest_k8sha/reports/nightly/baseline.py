@@ -6,6 +6,7 @@ findings are not reported as new.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Annotated
 
@@ -20,8 +21,6 @@ from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.reports.threshold import is_open, unproved
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from pytest_k8sha.reports.model import ReportModel, Result
     from pytest_k8sha.reports.nightly.store import Store
 

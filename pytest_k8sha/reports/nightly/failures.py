@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -12,8 +13,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure, describe
 from pytest_k8sha.core.notifications.delivery import Notification, send
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.core.notifications.receivers import Receiver
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
@@ -15,8 +16,6 @@ from pytest_k8sha.reports.model import SEVERITIES
 from pytest_k8sha.reports.problems import todo_list
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.nightly.outcome import Outcome
     from pytest_k8sha.reports.problems import Problem, TodoItem

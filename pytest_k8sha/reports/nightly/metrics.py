@@ -5,7 +5,9 @@ from __future__ import annotations
 import threading
 from base64 import b64encode
 from collections import Counter
+from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
@@ -20,9 +22,6 @@ from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.reports.teams import team_names
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.nightly.outcome import Outcome
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,8 +15,6 @@ from pytest_k8sha.core.errors import K8shaError, describe
 from pytest_k8sha.core.safety.hash_chain import Record
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.reports.nightly.baseline import Baseline
     from pytest_k8sha.reports.nightly.store import Store
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import reports
@@ -18,9 +20,6 @@ from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.reports.teams import narrow, select, team_names
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-    from pathlib import Path
-
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.nightly.night import Night

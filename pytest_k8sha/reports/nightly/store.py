@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from pytest_k8sha.core import files, limits
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 
 class Store(Protocol):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.reports.nightly import message
 from pytest_k8sha.reports.nightly.outcome import team_folder
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.core.notifications.receivers import Receiver
     from pytest_k8sha.reports.nightly.outcome import Outcome
 

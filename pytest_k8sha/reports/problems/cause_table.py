@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import re
 import tomllib
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from importlib import import_module
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.rules.system_checks import CHECKS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.core.registry import System
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.rules.catalogue import Cause as Declared

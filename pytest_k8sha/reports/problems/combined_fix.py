@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.fix import Fix
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.core.fix import Change
 
 _MERGE_KEYS = {"containers": "name", "initContainers": "name", "topologySpreadConstraints": "topologyKey"}

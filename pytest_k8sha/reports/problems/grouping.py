@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -22,8 +23,6 @@ from pytest_k8sha.reports.problems.objects import problem_object
 from pytest_k8sha.reports.problems.titles import title
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.reports.model import ReportModel, Result
 
 JOINED = 2

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import one_line
@@ -10,8 +11,6 @@ from pytest_k8sha.reports.labels import listed
 from pytest_k8sha.reports.legacy_findings import parse_ref
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.core.model import ObjectRef
 
 NAMED = 3

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, zip_longest
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 from pytest_k8sha.reports.whatif import rows
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.reports.model import Finding, ReportModel, Result
 
 _ON_REQUEST = (*REHEARSALS, "AVL-UPG-")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
@@ -12,8 +13,6 @@ from pytest_k8sha.reports.whatif.answer import answers
 from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Grid
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.whatif.answer import Sentence
     from pytest_k8sha.reports.whatif.heat_map import HeatMap

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING
@@ -12,8 +13,6 @@ from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.whatif import rows
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.reports.model import Result
 
 _REST = "worst of"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.lint.engine.documents import UNREADABLE
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, moved, source_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.lint.files import Text
     from pytest_k8sha.rules.workloads.objects import Object

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -10,8 +11,6 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.config_files import ConfigFormat
     from pytest_k8sha.rules.lint.containers.pods import Scope

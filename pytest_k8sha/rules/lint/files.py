@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import io
 import os
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import IO, TYPE_CHECKING
+from pathlib import Path
+from typing import IO
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
@@ -13,10 +15,6 @@ from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.rules.lint import text_files, unrendered
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.skipped import Skipped
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 STDIN = "stdin"
 """The name of standard input in findings."""

@@ -5,6 +5,7 @@ applies it on a real control plane and completes a rollout."""
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -21,8 +22,6 @@ from pytest_k8sha.rules.lint.manifest_set import DEFAULT, ManifestSet
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.model import Object, Workload

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.lint.declarations import combined
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
@@ -27,8 +28,6 @@ from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.lint.files import Text, Texts

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind

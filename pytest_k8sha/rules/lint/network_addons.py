@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.containers.pods import PROBES, Pod, Scope
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, severity_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
@@ -21,8 +22,6 @@ from pytest_k8sha.rules.lint.skipped import Skipped
 from pytest_k8sha.rules.lint.variables import Variables
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.lint.engine.shapes import Shape
     from pytest_k8sha.rules.lint.files import Text
 

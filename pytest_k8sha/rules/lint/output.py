@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.lint.linter import NOTHING_EVALUATED
 from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result
     from pytest_k8sha.rules.lint.skipped import Skipped

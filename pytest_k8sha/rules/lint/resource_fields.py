@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import yaml_io
@@ -12,9 +14,6 @@ from pytest_k8sha.rules.lint.api_versions import NotServed
 from pytest_k8sha.rules.lint.engine.shapes import read_bundle
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from pytest_k8sha.rules.lint.engine.shapes import Shape
 
 

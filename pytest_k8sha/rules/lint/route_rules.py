@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.workloads import conflicts
 from pytest_k8sha.rules.workloads.manifests import unknown_services
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
 from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Pod
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet

@@ -3,6 +3,7 @@ cannot provide."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet

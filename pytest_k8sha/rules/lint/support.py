@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.registry import Lazy
     from pytest_k8sha.rules.lint.config_files import ConfigFormat

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -11,8 +12,6 @@ from pytest_k8sha.core.registry import ExtensionPoint, systems
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, by_kind, combined, declared_in
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.registry import System
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope

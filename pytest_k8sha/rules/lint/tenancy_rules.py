@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
 from pytest_k8sha.rules.workloads.objects import subject
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, moved
 from pytest_k8sha.rules.lint.network_rules import SYNTAX
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.objects import Object
 

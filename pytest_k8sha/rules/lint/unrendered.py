@@ -4,18 +4,16 @@ are reported with the command that renders them."""
 from __future__ import annotations
 
 import os
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.skipped import Skipped
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART = "Chart.yaml"

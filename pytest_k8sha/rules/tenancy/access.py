@@ -15,6 +15,7 @@ reviews of unmatched pairs, and each gets at least one.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
@@ -26,8 +27,6 @@ from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, 
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, RbacRules
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.discovery import Kind

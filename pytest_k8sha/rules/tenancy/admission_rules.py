@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 API = "admissionregistration.k8s.io/v1"

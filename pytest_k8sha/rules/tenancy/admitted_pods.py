@@ -5,6 +5,7 @@ They only make the pods of checks admissible. They are not expectations, so no c
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.errors import ApiError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
 

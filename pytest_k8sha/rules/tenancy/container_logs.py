@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -10,8 +11,6 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.rules.tenancy import object_summary
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.tenancy.object_reader import Reader
 
 MAX_CONTAINERS = 6

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ActingFailed, ApiError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.clusters.kube.client import Client
 
 REVIEW = "/apis/authentication.k8s.io/v1/selfsubjectreviews"

@@ -7,6 +7,7 @@ redacted wherever else they appear, such as in a log.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.tenancy import container_logs, grants, object_summary
 from pytest_k8sha.rules.tenancy.object_reader import Reader
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.tenancy.tenant import Persona

@@ -7,6 +7,7 @@ The probe image (agnhost) has no shell. Files are read with its ``mounttest`` co
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
@@ -25,8 +26,6 @@ from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, SECURITY, STA
 from pytest_k8sha.rules.tenancy.network.probe_pods import ensure_image as ensure_image
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.tenancy.tenant import Tenant

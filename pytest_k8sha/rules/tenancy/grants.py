@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.tenancy.rbac_rules import FOR_USERS as FOR_USERS
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.tenancy.object_reader import Reader

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
@@ -13,10 +15,6 @@ from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.core.yaml_io.models import message_of, validate
 from pytest_k8sha.rules.tenancy.promises import PROMISES
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from pathlib import Path
 
 
 class Mapped(BaseModel):

@@ -3,12 +3,10 @@ annotations, only names are reported."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of, name_of, restart_count
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 Obj = dict[str, Any]
 

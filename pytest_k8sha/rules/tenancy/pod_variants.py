@@ -7,6 +7,7 @@ violation is added to an otherwise compliant pod, so that only this field can ca
 from __future__ import annotations
 
 import copy
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.tenancy import admitted_pods
 from pytest_k8sha.rules.tenancy.admitted_pods import Fields
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

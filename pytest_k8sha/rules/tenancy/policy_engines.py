@@ -3,6 +3,7 @@ own rules and selectors do not show what each policy excludes."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Protocol
@@ -12,8 +13,6 @@ from pytest_k8sha.core.add_ons import ExemptingAnnotation as ExemptingAnnotation
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.workloads.model import Object

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.core.yaml_io import models
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 HOURS = 730.0
 """Hours in an average month: 365 * 24 / 12."""

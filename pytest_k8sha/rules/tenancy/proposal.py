@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.bound_personas import Bound, FoundPersona
     from pytest_k8sha.rules.tenancy.mapping import MappingFile

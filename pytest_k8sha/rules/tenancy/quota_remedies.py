@@ -5,6 +5,7 @@ Both apply only when a pod is created, so a wrong value goes unnoticed until the
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.workloads.limit_ranges import container_defaults
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 MANDATORY = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")

@@ -6,12 +6,10 @@ The rules are those of the quota plugin (kubernetes/kubernetes, pkg/quota/v1/eva
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ namespaces, so if there is one, every namespace is reviewed.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import RequestError
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, subject_name
 from pytest_k8sha.rules.tenancy.tenant import Persona
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 

@@ -5,6 +5,7 @@ The permissions are evaluated, not the names of roles and bindings: a default bi
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import product
 from typing import TYPE_CHECKING, Any
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.tenancy.grants import DEFAULT_BINDINGS, format_rule
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED, subject_name
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     Object = Mapping[str, Any]
 
 ANONYMOUS_SUBJECTS = (f"User {ANONYMOUS}", f"Group {UNAUTHENTICATED}")

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import name_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 GROUP = "rbac.authorization.k8s.io"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.quota_scopes import ORDINARY, Scope, scopes_of, uncounted
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.quota_scopes import PodTraits
     from pytest_k8sha.rules.tenancy.tenant import Tenant

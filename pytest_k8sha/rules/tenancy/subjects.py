@@ -6,6 +6,7 @@ tenant or persona once, and every result of the attempt refers to it.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.judge import CONTROL, Judge
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 

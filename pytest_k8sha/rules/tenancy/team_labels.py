@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.model import LABEL_RUN, PLATFORM, UNASSIGNED
 from pytest_k8sha.rules.tenancy import namespace_owners
 from pytest_k8sha.rules.workloads.namespaces import is_system
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
 
 
 @dataclass

@@ -6,8 +6,10 @@ with the tenant's name. An owner reference without a uid gets the uid of the nam
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from functools import partial
 from operator import itemgetter
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ConfigDict, Field
@@ -26,9 +28,6 @@ from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.tenancy import credentials
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.cluster import Cluster

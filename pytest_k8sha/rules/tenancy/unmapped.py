@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
@@ -11,9 +13,6 @@ from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.models.existing import ExistingModel, ExistingOptions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.spec import TenantOrder
 

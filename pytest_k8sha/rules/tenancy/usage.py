@@ -9,6 +9,7 @@ Terminated pods request nothing.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
@@ -18,8 +19,6 @@ from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.prices import Prices
     from pytest_k8sha.rules.tenancy.tenant import Tenant

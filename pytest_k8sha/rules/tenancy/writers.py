@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 

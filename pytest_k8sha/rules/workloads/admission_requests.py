@@ -5,6 +5,7 @@ Matching follows https://kubernetes.io/docs/reference/access-authn-authz/extensi
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.workloads.model import controller
 from pytest_k8sha.rules.workloads.objects import labels_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.workloads.model import Object
 
 NAME_LABEL = "kubernetes.io/metadata.name"

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.rules.workloads.objects import budget_selects
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 

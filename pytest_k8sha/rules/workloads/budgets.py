@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -28,8 +29,6 @@ from pytest_k8sha.rules.workloads.objects import owner_of, value_at
 from pytest_k8sha.rules.workloads.updates import rollout
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.selectors import text
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.results import code_of, require
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads.injectors import by_placeholder_image
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _HANDLERS = ("httpGet", "tcpSocket", "exec", "grpc")

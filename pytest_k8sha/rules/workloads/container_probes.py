@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
@@ -27,8 +28,6 @@ from pytest_k8sha.rules.workloads.model import SINGLE_WORKER
 from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -26,8 +27,6 @@ from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
 

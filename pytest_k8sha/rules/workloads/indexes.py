@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -12,8 +13,6 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.rules.workloads.objects import controller, labels_of, owner_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 

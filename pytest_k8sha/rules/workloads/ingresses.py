@@ -5,6 +5,7 @@ An Ingress has no field for retries, so each controller in `INGRESS_CONTROLLERS`
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.workloads.objects import annotations_of
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.add_ons import SidecarInjector
 from pytest_k8sha.core.registry import ExtensionPoint
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 
 SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("AddOn.sidecar_injectors", SidecarInjector)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterable, MutableMapping
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, cast
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, MutableMapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 SYSTEM = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path-storage"})

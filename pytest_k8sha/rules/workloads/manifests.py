@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.finding import Finding
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.rules.workloads.model import Inventory
 
 

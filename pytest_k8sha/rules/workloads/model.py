@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Mapping
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
@@ -24,9 +25,6 @@ from pytest_k8sha.rules.workloads.objects import (
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 __all__ = [
     "ALONE", "CONTROL_PLANE", "HOST", "OBSERVED", "SINGLE_WORKER", "ZONE",

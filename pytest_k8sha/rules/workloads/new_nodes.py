@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from functools import cached_property
 from itertools import chain, product
 from typing import TYPE_CHECKING, Any
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import labels_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
     Term = list[Mapping[str, Any]]

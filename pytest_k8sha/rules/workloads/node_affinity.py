@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Mapping
+from typing import Any
 
 from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.rules.workloads.objects import labels_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
 
 NODE_NAME = "metadata.name"
 """The key of a requirement of ``matchFields``."""

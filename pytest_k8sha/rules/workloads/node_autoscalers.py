@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -13,8 +14,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 

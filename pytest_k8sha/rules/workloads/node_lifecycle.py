@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.rules.workloads.node_autoscalers import by_priority
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 GRACE = 900.0
 """Seconds that a node may take to join or to be removed. Node autoscalers wait as long for a node."""

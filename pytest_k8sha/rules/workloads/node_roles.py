@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, owner_of, value_at
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 ETCD_ROLE = "node-role.kubernetes.io/etcd"
 _API_SERVER_ROLES = (

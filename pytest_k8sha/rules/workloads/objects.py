@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import (
     annotations_of,
@@ -19,9 +20,6 @@ from pytest_k8sha.clusters.kube.objects import (
 from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import clock
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 __all__ = [
     "Object", "age", "annotations_of", "budget_selects", "controller", "display_name", "group_of", "is_ready",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -9,8 +10,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.objects import group_of, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
     from pytest_k8sha.rules.workloads.indexes import Indexes
     from pytest_k8sha.rules.workloads.objects import Object

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.workloads.unmanaged_pods import NO_SERVICE, runs_to_comp
 from pytest_k8sha.rules.workloads.workload import Workload, has_template, role_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
     from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.objects import Object
 

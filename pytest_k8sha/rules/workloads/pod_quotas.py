@@ -5,13 +5,11 @@ https://kubernetes.io/docs/concepts/policy/resource-quotas/
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from fractions import Fraction
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.rules.workloads import pod_resources
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
 
 _COMPUTE = ("cpu", "memory")
 

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
 
 from pytest_k8sha.rules.workloads import pod_resources
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
 
 CLUSTER_SCOPED = frozenset({"PriorityClass", "RuntimeClass", "CSIDriver"})
 

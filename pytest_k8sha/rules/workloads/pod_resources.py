@@ -5,14 +5,12 @@ https://kubernetes.io/docs/concepts/workloads/pods/sidecar-containers/#resource-
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from fractions import Fraction
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube import quantity
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 Amounts = dict[str, Fraction]
 

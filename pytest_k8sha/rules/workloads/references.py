@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.selector_targets import selectors
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.workloads import operators, scale_to_zero
 from pytest_k8sha.rules.workloads.objects import owner_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections import Counter
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
@@ -24,8 +25,6 @@ from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
     from pytest_k8sha.rules.workloads.spread_terms import Term

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import ref_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
     from pytest_k8sha.core.model import ObjectRef
 
 

@@ -7,6 +7,7 @@ https://kubernetes.io/docs/tasks/run-application/horizontal-pod-autoscale/#confi
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,6 @@ from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.manifests import Manifests

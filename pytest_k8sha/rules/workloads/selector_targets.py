@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterator, Mapping
 from difflib import SequenceMatcher, get_close_matches
 from functools import cached_property, lru_cache
 from itertools import islice
@@ -21,8 +22,6 @@ from pytest_k8sha.rules.workloads.results import code_of
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload

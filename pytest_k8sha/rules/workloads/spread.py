@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -27,8 +28,6 @@ from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.rules.workloads.spread_terms import Term

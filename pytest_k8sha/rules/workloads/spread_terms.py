@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -9,8 +10,6 @@ from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.workloads.model import Object, Workload
 
 CONSTRAINTS = "spec.template.spec.topologySpreadConstraints"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.workloads.model import is_ready, require
 from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload

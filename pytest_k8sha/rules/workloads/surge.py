@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.spread_terms import REQUIRED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
     from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 

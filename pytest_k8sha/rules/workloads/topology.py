@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.workloads.objects import labels_of
 from pytest_k8sha.rules.workloads.taints import admits
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 PLACES = {HOST: "node", ZONE: "zone"}

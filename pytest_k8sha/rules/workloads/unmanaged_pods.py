@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.workloads import scale_to_zero
 from pytest_k8sha.rules.workloads.objects import controller, is_terminated, owner_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 NO_SERVICE = frozenset({"Job", "Node"})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload

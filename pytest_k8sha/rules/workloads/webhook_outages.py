@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.workloads.model import controller
 from pytest_k8sha.rules.workloads.webhooks import RULE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.workloads.model import Object
     from pytest_k8sha.rules.workloads.webhooks import Hook
 

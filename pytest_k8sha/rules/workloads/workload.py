@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads.injectors import proxy_names
 from pytest_k8sha.rules.workloads.objects import annotations_of, group_of, labels_of, owner_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.rules.workloads.objects import Object
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")

@@ -6,6 +6,7 @@ webhook and stores nothing. The metrics of the API server confirm the call.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -22,8 +23,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.resources import Object

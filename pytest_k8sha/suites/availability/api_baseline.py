@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.rules.judge import Judge

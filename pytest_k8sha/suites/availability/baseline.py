@@ -6,6 +6,7 @@ reach the Service.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -21,8 +22,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

@@ -7,6 +7,7 @@ writes; both use the cluster's stable address, as clients do.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -30,8 +31,6 @@ from pytest_k8sha.suites.availability import etcd as members
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT, LossMeasurement
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
 

@@ -4,7 +4,9 @@ a second primary, and verifies the acknowledged writes."""
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -26,9 +28,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import TYPE_CHECKING
@@ -24,8 +25,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.rules.judge import Judge

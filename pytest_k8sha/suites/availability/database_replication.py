@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated, WaitTimeout
@@ -12,8 +13,6 @@ from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
     from pytest_k8sha.disaster_recovery.databases.operators import Database

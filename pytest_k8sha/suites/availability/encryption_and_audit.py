@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, WaitTimeout
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.control_plane import Endpoint
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.etcd import Etcd, Member, Status
 
 MIN_VOTERS = 3

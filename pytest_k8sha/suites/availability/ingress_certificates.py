@@ -7,7 +7,7 @@ the Secret, provided that the controller is known to use it, and keeps only the 
 from __future__ import annotations
 
 import base64
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -32,8 +32,6 @@ from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.workloads import conflicts, inventory, route_apis
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge

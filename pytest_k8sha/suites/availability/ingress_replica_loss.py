@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability import control_sets, ingress_controllers
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge

@@ -4,6 +4,7 @@ time."""
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -25,8 +26,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Plan
     from pytest_k8sha.rules.judge import Judge

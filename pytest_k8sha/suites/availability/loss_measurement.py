@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
@@ -22,9 +24,6 @@ from pytest_k8sha.faults.probes.stores import ConfigMapStore
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.outage import Outage

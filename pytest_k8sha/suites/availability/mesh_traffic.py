@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import ExitStack
 from math import sqrt
 from statistics import NormalDist
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.meshes.callers import Reply
     from pytest_k8sha.faults.meshes.testbed import Testbed

@@ -9,6 +9,7 @@ StatefulSet must then wait, since a second pod with the same name could write be
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -31,8 +32,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import choose_worker, require_workloads
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

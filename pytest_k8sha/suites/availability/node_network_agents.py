@@ -8,6 +8,7 @@ this node and on another node also connect to each other through Services.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -34,8 +35,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.experiment import Report
     from pytest_k8sha.faults.probes.availability import Probe

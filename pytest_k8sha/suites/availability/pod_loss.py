@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -21,8 +22,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import require_workloads
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Target
     from pytest_k8sha.faults.chaos.experiment import Experiment

@@ -6,6 +6,7 @@ evaluated by how long that pod is missing.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
@@ -23,8 +24,6 @@ from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Observation, Plan
     from pytest_k8sha.faults.chaos.experiment import Experiment

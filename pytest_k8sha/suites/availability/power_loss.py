@@ -6,6 +6,7 @@ measurements for the others are taken during it.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -20,8 +21,6 @@ from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.failure_domains import Place
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -14,7 +15,6 @@ from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     import re
-    from collections.abc import Collection, Iterator
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.change.effects import report
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.rules.judge import Judge

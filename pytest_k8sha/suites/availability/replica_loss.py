@@ -6,6 +6,7 @@ would then show nothing, so the check stops each pod in turn.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -22,8 +23,6 @@ from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.rules.workloads.model import is_serving, subject
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.faults.probes.availability import Probe

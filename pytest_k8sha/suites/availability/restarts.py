@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -27,8 +28,6 @@ from pytest_k8sha.rules.workloads.restarts.registries import Registries, read_cr
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.twin.provider import About
     from pytest_k8sha.rules.judge import Judge

@@ -9,6 +9,7 @@ would conflict with the next server-side apply.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -21,8 +22,6 @@ from pytest_k8sha.suites.availability.draining import require_workloads
 from pytest_k8sha.suites.availability.rollouts import UNPULLABLE_IMAGE, Rollout, RolloutManager
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.state_recorder import ClusterState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.workloads.images import REASONS
 from pytest_k8sha.rules.workloads.model import Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
 

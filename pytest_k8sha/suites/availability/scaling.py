@@ -5,6 +5,7 @@ An autoscaler without metrics does nothing, and only its *ScalingActive* conditi
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge

@@ -5,6 +5,7 @@ A Service identifies a client by its address, so all requests from this machine 
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import dropwhile
@@ -21,8 +22,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, confirmed_targets, experiment
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.state_recorder import ClusterState

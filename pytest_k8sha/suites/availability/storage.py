@@ -6,6 +6,7 @@ A `Storage` is a resource kind with a rule for its objects. A project adds its o
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.workloads.model import subject
 from pytest_k8sha.rules.workloads.resource_checks import Problem, combine, fix_for
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge

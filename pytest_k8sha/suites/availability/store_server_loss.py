@@ -6,6 +6,7 @@ object may ever be lost.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
@@ -24,8 +25,6 @@ from pytest_k8sha.faults.probes.writer import Writer
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.ledger import Ledger

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -14,8 +15,6 @@ from pytest_k8sha.whatif.upgrade import node_labels, skew, versions, volume_type
 from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING
 
@@ -21,8 +22,6 @@ from pytest_k8sha.suites.availability.control_sets import RECOVERY
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.faults.probes.availability import Probe

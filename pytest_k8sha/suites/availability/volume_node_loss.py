@@ -8,8 +8,10 @@ shortens these steps to measure the storage, and its findings say so.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
@@ -31,9 +33,6 @@ from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.interval import Interval

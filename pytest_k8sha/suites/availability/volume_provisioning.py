@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -22,8 +23,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.tenancy.volumes import PLACE, SIZE, USER
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold

@@ -6,6 +6,7 @@ Requests go from this machine to each cluster's API server, and to every address
 from __future__ import annotations
 
 import base64
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -20,8 +21,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.faults.probes.one_shot import Replies

@@ -3,6 +3,7 @@ member or of the hub."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.federation_sample import judge_time, outage, temporary_sample
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
     from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
@@ -15,8 +16,6 @@ from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW
 from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.rules.judge import Judge
 

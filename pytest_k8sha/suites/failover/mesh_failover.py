@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.faults.meshes.callers import Caller, Reply

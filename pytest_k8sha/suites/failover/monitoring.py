@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
@@ -16,9 +18,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.monitoring.cluster_loss import LossRecord
     from pytest_k8sha.disaster_recovery.monitoring.plan import MonitoringPlan, Objectives

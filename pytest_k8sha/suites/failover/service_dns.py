@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
@@ -16,8 +17,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan, ServicePlan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview

@@ -7,9 +7,11 @@ apply to it.
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.addresses import join_host_port
@@ -28,9 +30,6 @@ from pytest_k8sha.suites.failover.endpoints import TIMES
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.clusters.kube.resources import Object

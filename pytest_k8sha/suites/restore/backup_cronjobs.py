@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import Plan

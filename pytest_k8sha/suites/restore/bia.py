@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
@@ -15,9 +17,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import CONTINUITY
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia
     from pytest_k8sha.rules.judge import Judge

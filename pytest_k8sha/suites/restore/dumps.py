@@ -3,6 +3,7 @@ rows."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
@@ -27,8 +28,6 @@ from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.suites.restore.rerun import rerun
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table

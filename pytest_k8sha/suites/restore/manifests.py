@@ -6,6 +6,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from math import inf
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
@@ -23,8 +24,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.restore.controls import BACKUP, RESTORE
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Backup, Key
     from pytest_k8sha.disaster_recovery.backup.plan import ManifestsPlan, Objectives, Plan

@@ -4,6 +4,7 @@ of the job are repeated, so only a job that writes nowhere else may be rerun."""
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, tempora
 from pytest_k8sha.suites.restore.backup_cronjobs import ended, why
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan

@@ -3,6 +3,7 @@ permissions."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
@@ -23,8 +24,6 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, missing, parts, templates_in_use
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object

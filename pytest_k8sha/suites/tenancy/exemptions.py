@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -22,8 +23,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt, forbi
 from pytest_k8sha.suites.tenancy.hijacking import REFUSED_BY, MetadataChange
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -11,6 +11,7 @@ baseline. If those are late too, the machine is slow and the result is inconclus
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from math import ceil
@@ -33,8 +34,6 @@ from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from types import MappingProxyType
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
@@ -14,8 +15,6 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.guest_api import attempt, sessions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.guests.model import Guest

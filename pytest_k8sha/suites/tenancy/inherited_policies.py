@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -20,8 +21,6 @@ from pytest_k8sha.suites.tenancy.hijacking import ENFORCE, REFUSED_BY
 from pytest_k8sha.suites.tenancy.requirements import namespace_groups
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge

@@ -3,6 +3,7 @@ denied."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
@@ -20,8 +21,6 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, pod_creation, positive_control
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant

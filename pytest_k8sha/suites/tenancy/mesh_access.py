@@ -3,6 +3,7 @@ can explain its refusal."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.meshes.callers import Reply

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
@@ -30,8 +31,6 @@ from pytest_k8sha.suites.tenancy.network_findings import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
     from pytest_k8sha.rules.tenancy.network.survey import Survey

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.tenancy.subjects import about, about_namespace
 from pytest_k8sha.suites.tenancy.network_policies import tenant_pods
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.network.policy import Direction

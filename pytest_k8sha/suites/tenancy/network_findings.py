@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
     from pytest_k8sha.rules.tenancy.network.survey import Survey

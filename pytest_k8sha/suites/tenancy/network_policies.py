@@ -6,6 +6,7 @@ they allow none, nothing is reported: only real packets prove what a network doe
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.network.policy_gaps import Opening

@@ -3,6 +3,7 @@ pods."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -24,7 +25,6 @@ from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from fractions import Fraction
 
     from pytest_k8sha.clusters.cluster import Cluster

@@ -6,6 +6,7 @@ is opened, and the response shows what access the caller gained.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -25,8 +26,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import STRATEGIC_MERGE, Atte
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.judge import Judge

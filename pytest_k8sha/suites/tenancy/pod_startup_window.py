@@ -6,6 +6,7 @@ The API guarantees that a new pod is isolated before it starts, while allowed co
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls, network_policies
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.new_pods import Attempt, Pairs
     from pytest_k8sha.rules.tenancy.network.survey import Survey

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -22,8 +23,6 @@ from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.judge import Judge

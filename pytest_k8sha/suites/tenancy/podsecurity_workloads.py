@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of
@@ -18,8 +19,6 @@ from pytest_k8sha.suites.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -3,6 +3,7 @@ policy."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -23,8 +24,6 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.client_pods import ClientPod

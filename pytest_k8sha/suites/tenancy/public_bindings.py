@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -24,8 +25,6 @@ from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.rbac_public import Grant

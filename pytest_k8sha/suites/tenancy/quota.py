@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from fractions import Fraction
@@ -32,8 +33,6 @@ from pytest_k8sha.suites.tenancy.limits import claim
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -17,8 +18,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import pod_creation, positiv
 from pytest_k8sha.suites.tenancy.quota import judge_quota_denial, pod_over_quota
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.tenancy import usage
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.prices import Prices

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.tenancy.models.operated import NamespaceGroups
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -20,8 +21,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, forb
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -19,8 +20,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import author
 from pytest_k8sha.suites.tenancy.requirements import namespace_groups
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, is_being_deleted, name_of
@@ -26,8 +27,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
 from pytest_k8sha.suites.tenancy.limits import claim
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -29,8 +30,6 @@ from pytest_k8sha.suites.tenancy.forbidden_requests import (
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant

@@ -3,6 +3,7 @@ production."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ALL_NAMESPACES, ObjectRef
@@ -21,8 +22,6 @@ from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.rules.judge import Judge

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sized
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.resources import is_built_in
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.safety.guard import REVIEWS, Target
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sized
 
 _OPERATIONS = {"POST": "CREATE", "PUT": "UPDATE", "PATCH": "UPDATE", "DELETE": "DELETE"}
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
+from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock
@@ -15,9 +17,6 @@ from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.systems.alertmanager.client import Alert, Monitor
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.failover.plan import Alerts, Expected
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check
@@ -9,8 +10,6 @@ from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, monitor
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.failover.plan import Alerts
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial

@@ -6,16 +6,14 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote
 
 from pytest_k8sha.core import http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
 
 TIMEOUT = 5.0
 _REQUESTS, _FAILED = "alertmanager_notification_requests_total", "alertmanager_notification_requests_failed_total"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.workloads.objects import age
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.extension import Object
 
 GROUP, KIND = "argoproj.io", "Rollout"

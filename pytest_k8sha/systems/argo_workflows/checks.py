@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, NotEvaluated, Scope, check, redact_text
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, defin
 from pytest_k8sha.systems.argo_workflows.lint_rules import mistakes
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.containers.scripts import option_state
 from pytest_k8sha.systems.argo_workflows import definitions
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import WorkflowEngine, WorkflowStatus, redact_text
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Cluster, Object
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import AddressRange, RangeSource, name_of, value_at
@@ -10,8 +11,6 @@ from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.address_ranges import Reader
 
 

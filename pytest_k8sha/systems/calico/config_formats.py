@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
 from pytest_k8sha.rules.lint.network_addons import BAD_POOL, NO_ROUTES, NOT_REDUNDANT, REJECTED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 

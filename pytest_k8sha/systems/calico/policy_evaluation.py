@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
@@ -27,8 +28,6 @@ from pytest_k8sha.rules.tenancy.network.steps import Step, tier
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Variable, all_of, any_of, negate
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha.rules.tenancy.network.conditions import Condition, Operator
 
 KEY = r"[A-Za-z0-9_./-]+"

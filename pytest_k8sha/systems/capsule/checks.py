@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -23,8 +24,6 @@ from pytest_k8sha.systems.capsule import API_VERSION
 from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
 
 ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")

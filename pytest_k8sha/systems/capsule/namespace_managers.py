@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import K8shaError, NamespaceManager, labels_of, value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.capsule import CREATED_BY
 from pytest_k8sha.systems.capsule import TENANT_LABELS as TENANT_LABELS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.extension import Cluster
 
 NAME = "Capsule"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import parse
@@ -11,7 +12,6 @@ from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.capsule import API_VERSION, CREATED_BY, SYSTEM, TENANT_LABELS
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from fractions import Fraction
 
     from pytest_k8sha.extension import Object, Tenant, TenantOrder

@@ -10,6 +10,7 @@ Each function takes a ``name`` and the fields of a K8shaExperiment spec (``hold`
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -20,8 +21,6 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
 Direction = Literal["to", "from", "both"]

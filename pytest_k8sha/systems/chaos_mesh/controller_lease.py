@@ -6,6 +6,7 @@ A killed controller keeps its Lease, and its successor waits 15 s from its own s
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -15,8 +16,6 @@ from pytest_k8sha.faults.probes.control_plane import age, server_time
 from pytest_k8sha.systems.chaos_mesh import install
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Cluster
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity, units
@@ -14,8 +15,6 @@ from pytest_k8sha.faults.chaos.effects.meters import Containers, Identities, Tog
 from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.spec import Measure

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 API_VERSION = "chaos-mesh.org/v1alpha1"
 GROUP = "chaos-mesh.org"

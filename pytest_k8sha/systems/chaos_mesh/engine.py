@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -30,8 +31,6 @@ from pytest_k8sha.systems.chaos_mesh.selection import Selection
 from pytest_k8sha.systems.chaos_mesh.status import Status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.engine import Plan, Target

@@ -17,6 +17,7 @@ removes the finalizer (``controllers/common/finalizers/controller.go``).
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -40,8 +41,6 @@ from pytest_k8sha.systems.chaos_mesh.recovery_steps import (
 from pytest_k8sha.systems.chaos_mesh.status import Status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Cluster

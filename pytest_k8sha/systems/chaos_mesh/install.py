@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP, plural
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from pytest_k8sha.extension import Cluster
 
 LABELS = "app.kubernetes.io/name=chaos-mesh"

@@ -7,6 +7,7 @@ affected is replaced, which discards its network namespace and its processes.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -19,8 +20,6 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import Gone, NotUndone
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Object

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,6 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.faults.chaos.spec import Measure
 
 HOSTS = {"Schedule", "Workflow"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.faults.chaos.effects.reachability import Reachability
 from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
     from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.extension import Cluster, Object
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock as _clock
 from pytest_k8sha.extension import ApiError, EnvironmentFailure, WaitTimeout, eventually
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 CONTROLLER_TIMEOUT = 90.0
 """Seconds to wait for an unavailable controller. Until it returns, nothing is undone and its webhooks reject every

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import UndoHandler
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Cluster
 
 

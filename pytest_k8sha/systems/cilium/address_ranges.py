@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import AddressRange, Membership, RangeSource, name_of, value_at
@@ -9,8 +10,6 @@ from pytest_k8sha.systems.cilium.cluster_mesh import member_of
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.address_ranges import Reader
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP, config_maps
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.extension import Object, Scope
     from pytest_k8sha.rules.address_ranges import Reader
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.lint.network_addons import (
 from pytest_k8sha.systems.cilium.settings import Settings, agent_mistakes, identity_mistakes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.extension import FieldPath, Finding, Object, Scope
 
 NAMES = {

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NetworkComponent, name_of, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.extension import Cluster, Object
 
 LEASE = "cilium-operator-resource-lock"

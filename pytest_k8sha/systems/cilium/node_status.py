@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.clusters.kube.objects import is_ready, is_serving
 from pytest_k8sha.extension import Problem, labels_of, name_of, redact_text, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.extension import Object, Scope
 
 GRACE = timedelta(minutes=2)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import NotEvaluated, redact_text
@@ -27,8 +28,6 @@ from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
 from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 KINDS = ("CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy")

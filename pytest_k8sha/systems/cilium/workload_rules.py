@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import lint_rule, value_at
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.lint.network_addons import (
 from pytest_k8sha.systems.cilium.settings import AGENT, settings_for
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 OPERATOR = "cilium-operator"

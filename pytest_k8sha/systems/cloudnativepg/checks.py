@@ -5,6 +5,7 @@ The backup times in the status of a Cluster are not updated for plugins, so its 
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
@@ -15,8 +16,6 @@ from pytest_k8sha.suites.availability.backup_schedules import allowed_age, descr
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 GROUP = "postgresql.cnpg.io"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_at
@@ -20,8 +21,6 @@ from pytest_k8sha.systems.cluster_api.lint_rules import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
     from pytest_k8sha.rules.lint.declarations import ObjectRules
 

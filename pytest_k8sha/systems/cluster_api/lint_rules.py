@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE,
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))

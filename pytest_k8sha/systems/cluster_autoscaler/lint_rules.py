@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, labels_of, lint_rule, name_of, selects, value_at
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import PRIORITIES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 ONLY_SPOT = Rule(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -24,8 +25,6 @@ from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 SYNCED = (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
@@ -13,8 +14,6 @@ from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 ENTRIES = Rule(

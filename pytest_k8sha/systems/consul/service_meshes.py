@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from pytest_k8sha.systems.consul import API_VERSION, GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Cluster, MeshService, Object
 
 INJECT = f"{GROUP}/connect-inject"

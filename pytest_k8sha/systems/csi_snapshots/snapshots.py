@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge, Object
 

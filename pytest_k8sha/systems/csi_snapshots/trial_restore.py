@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -26,8 +27,6 @@ from pytest_k8sha.suites.restore.volumes import RESTORED, SOURCE
 from pytest_k8sha.systems.csi_snapshots.snapshots import API
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
     from pytest_k8sha.extension import Cluster, Judge, Object
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.etcd import KeyValue
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _FIELDS = KeyValue._fields[1:]
 

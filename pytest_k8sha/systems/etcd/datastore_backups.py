@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.etcd.gateway import Gateway
 from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_members
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.drills.backups import DatastoreBackup
     from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.etcd.restore_result import ExaminedSnapshot

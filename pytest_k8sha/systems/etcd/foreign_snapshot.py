@@ -7,6 +7,7 @@ instead.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
@@ -15,8 +16,6 @@ from pytest_k8sha.extension import condition, selects
 from pytest_k8sha.systems.etcd import workloads
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from pytest_k8sha.clusters.kube.etcd import KeyValue
     from pytest_k8sha.extension import Cluster, Object
 

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess, KeyValue, WatchEnd
 from pytest_k8sha.extension import Impact, Inconclusive, RequestError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 TIMEOUT = 10.0
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
@@ -10,8 +11,6 @@ from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.etcd import judge_voters, look
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.suites.availability.etcd import Look
 

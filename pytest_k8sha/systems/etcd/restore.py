@@ -7,8 +7,10 @@ This module performs and records the drill. `pytest_k8sha.systems.etcd.restore_c
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -35,9 +37,6 @@ from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone
 from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot, MemberAfter
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.providers.base import Storage, Tools
     from pytest_k8sha.core.safety.journal import Journal

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.etcd import KeyValue, WatchEnd
     from pytest_k8sha.disaster_recovery.backup.reliability import Rta
     from pytest_k8sha.extension import K8shaError

@@ -5,6 +5,7 @@ from __future__ import annotations
 import struct
 from dataclasses import dataclass
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands, processes
@@ -12,8 +13,6 @@ from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import Storage
 
 TRAILER = 32

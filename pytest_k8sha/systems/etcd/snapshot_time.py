@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.kube.etcd import KeyValue
 
 LEASE_RENEW_INTERVAL = 10.0

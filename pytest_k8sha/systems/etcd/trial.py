@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
@@ -14,9 +16,6 @@ from pytest_k8sha.extension import EnvironmentFailure, Impact, Inconclusive, K8s
 from pytest_k8sha.systems.etcd.gateway import Gateway, MemberGone
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import Tools
     from pytest_k8sha.core.safety.journal import Journal
 

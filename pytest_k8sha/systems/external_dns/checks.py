@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import combinations
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.lint_rules import PER_CLUSTER, controller_mistakes, object_mistakes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.plugin.session import Session

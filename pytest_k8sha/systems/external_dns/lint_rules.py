@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from difflib import get_close_matches
 from ipaddress import ip_address
@@ -13,8 +14,6 @@ from pytest_k8sha.systems.external_dns import records
 from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.systems.external_dns.records import Record
 

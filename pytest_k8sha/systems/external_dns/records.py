@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING
@@ -12,8 +13,6 @@ from pytest_k8sha.extension import FieldPath, value_at
 from pytest_k8sha.systems.external_dns import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Container, Object, Scope
 
 ALPHA_PREFIX, PREFIX = "external-dns.alpha.kubernetes.io/", "external-dns.kubernetes.io/"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -10,8 +11,6 @@ from pytest_k8sha.suites.failover.federation_objects import NoStatus, judge_obje
 from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import group_of
@@ -9,8 +10,6 @@ from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, val
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"

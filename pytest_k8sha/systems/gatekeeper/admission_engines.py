@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.policy_engines import EngineRule, matches_namespace
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.extension import AdmissionEngine, Kind, Object
 
 GROUP = "constraints.gatekeeper.sh"

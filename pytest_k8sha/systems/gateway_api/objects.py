@@ -7,6 +7,7 @@ validated or defaulted, so every field is read with its default and its type is 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -16,8 +17,6 @@ from pytest_k8sha.extension import ApiError, Finding, Inconclusive, ObjectRef, s
 from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.extension import Object
 
 GROUP = "gateway.networking.k8s.io"

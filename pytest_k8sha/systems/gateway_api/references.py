@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,8 +21,6 @@ from pytest_k8sha.systems.gateway_api.objects import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.extension import Object
     from pytest_k8sha.systems.gateway_api.objects import GatewayObjects, Listener
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import RouteAPI
@@ -10,8 +11,6 @@ from pytest_k8sha.systems.gateway_api.objects import GROUP, ROUTES, GatewayObjec
 from pytest_k8sha.systems.gateway_api.references import references
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from pytest_k8sha.extension import Cluster
 
 

@@ -5,6 +5,7 @@ Either the listeners for the host do not allow the tenant's namespace, or an adm
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -24,8 +25,6 @@ from pytest_k8sha.systems.gateway_api.objects import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Kind, Object, Tenant
     from pytest_k8sha.systems.gateway_api.objects import Listener
 

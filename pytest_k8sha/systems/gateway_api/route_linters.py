@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.workloads.model import subject
@@ -9,8 +10,6 @@ from pytest_k8sha.systems.gateway_api import references
 from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 

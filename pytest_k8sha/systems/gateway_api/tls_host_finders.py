@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Finding, Inconclusive
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.extension import Cluster
 
 

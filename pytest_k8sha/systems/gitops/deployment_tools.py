@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.extension import DeploymentTool, annotations_of, labels_of, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.kube.changes import ObjectsOfKind
 
 _KUSTOMIZE = "kustomize.toolkit.fluxcd.io"

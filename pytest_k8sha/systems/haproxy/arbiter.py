@@ -9,16 +9,15 @@ from __future__ import annotations
 import json
 import math
 import secrets
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import files
 from pytest_k8sha.extension import UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.failover.plan import Gate
 
 DRIFT = 1.01

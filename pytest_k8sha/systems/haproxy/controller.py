@@ -11,8 +11,10 @@ import hmac
 import json
 import secrets
 import threading
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, http_request
@@ -24,9 +26,6 @@ from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 from pytest_k8sha.systems.haproxy.failover_mechanisms import credentials
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
     from pytest_k8sha.core import processes
     from pytest_k8sha.disaster_recovery.failover.plan import Plan
 

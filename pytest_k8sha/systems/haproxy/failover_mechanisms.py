@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import Ordered
@@ -10,9 +12,6 @@ from pytest_k8sha.disaster_recovery.failover.plan import Gate, Orders, secret_fi
 from pytest_k8sha.extension import MechanismKind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.failover.plan import Plan, Problem
     from pytest_k8sha.extension import Cluster
 

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import shutil
 import socket
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from pathlib import Path
 
 from pytest_k8sha.core import files, processes
 from pytest_k8sha.core.errors import ProgramUnavailable, StartFailed
 from pytest_k8sha.extension import EnvironmentFailure, eventually
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
 
 WRITERS, READERS = "writers", "readers"
 _TIMEOUT = 5.0

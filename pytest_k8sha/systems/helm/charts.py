@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterable, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
@@ -13,9 +15,6 @@ from pytest_k8sha.core import commands, yaml_io
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.discovery import Requests
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here

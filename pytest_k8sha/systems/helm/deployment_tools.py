@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from pytest_k8sha.extension import DeploymentTool, PackageFormat, annotations_of
 from pytest_k8sha.systems.helm import charts
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 def _release(obj: Mapping[str, Any]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import parse
@@ -23,8 +24,6 @@ from pytest_k8sha.systems.hnc import API_VERSION, GROUP
 from pytest_k8sha.systems.hnc.namespace_managers import DEPTH_SUFFIX
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 QUOTA = "HierarchicalResourceQuota"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, value_at
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.lint.tenants.rules import HIERARCHY
 from pytest_k8sha.systems.hnc import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 from pytest_k8sha.extension import NamespaceManager
 from pytest_k8sha.rules.tenancy.namespace_owners import Owner
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
 
 NAME = "HNC"
 DEPTH_SUFFIX = ".tree.hnc.x-k8s.io/depth"

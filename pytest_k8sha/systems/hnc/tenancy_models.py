@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import parse
@@ -12,7 +13,6 @@ from pytest_k8sha.systems.hnc import API_VERSION, GROUP, INHERITED_FROM, SYSTEM
 from pytest_k8sha.systems.hnc.checks import QUOTA, anchor_problems, modes, quota_problems
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from fractions import Fraction
 
     from pytest_k8sha.extension import Object, Tenant, TenantOrder

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, controller_of
 from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.rules.workloads.ingresses import Controllers
 

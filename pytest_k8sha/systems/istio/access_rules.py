@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.istio.mesh_objects import NEVER_MATCHES, REFUSED, SECU
 from pytest_k8sha.systems.istio.policy_evaluation import is_enforced
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects

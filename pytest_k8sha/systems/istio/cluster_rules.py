@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -14,8 +15,6 @@ from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, Cluste
 from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Rule, lint_rule, value_at
@@ -18,8 +19,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 NO_FAILOVER = Rule(

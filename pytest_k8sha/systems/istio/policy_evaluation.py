@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from itertools import pairwise
@@ -26,8 +27,6 @@ from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, RuleReader
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod

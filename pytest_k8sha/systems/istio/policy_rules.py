@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Literal
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.enforcers import unknown_fields
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import Object
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
@@ -20,8 +21,6 @@ from pytest_k8sha.systems.istio.mesh_objects import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.systems.istio.mesh_objects import MeshObjects

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import (
@@ -17,8 +18,6 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.faults.meshes.mesh import VERSION
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Cluster, MeshService, Object
 
 NETWORKING, SECURITY = "networking.istio.io/v1beta1", "security.istio.io/v1beta1"

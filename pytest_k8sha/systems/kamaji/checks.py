@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, NotEvaluated, check, value_at
@@ -19,8 +20,6 @@ from pytest_k8sha.systems.kamaji.lint_rules import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 STATE = "status.kubernetesResources.version.status"

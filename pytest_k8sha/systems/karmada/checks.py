@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
@@ -13,8 +14,6 @@ from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, is_divided, named_clusters
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:propagationpolicies.{POLICY}"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
@@ -9,8 +10,6 @@ from pytest_k8sha.extension import HubEngine, NotEvaluated, name_of, nonce
 from pytest_k8sha.systems.karmada.failover import REMEDY
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
     from pytest_k8sha.extension import Object
 

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.extension import condition
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.taints import admits
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
 
 GROUP = "karpenter.sh"
 NODE_POOL = "karpenter.sh/nodepool"

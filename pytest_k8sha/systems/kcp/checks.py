@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, check, value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 from pytest_k8sha.systems.kcp.lint_rules import RULES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import LintRules, lint_rule, name_of, value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED, UNUSABLE, at
 from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 _RBAC = "rbac.authorization.k8s.io"

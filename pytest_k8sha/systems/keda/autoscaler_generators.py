@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import WorkloadOperator, labels_of, owner_of, redact_text, value_at
@@ -9,8 +10,6 @@ from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, Autoscal
 from pytest_k8sha.rules.workloads.scale_to_zero import source_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.workloads.indexes import Indexes
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache, reduce
 from operator import or_
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.lint.network_rules import PASSWORD, SYNTAX
 from pytest_k8sha.systems.keepalived import config
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.extension import Finding
     from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.text_files import TextFile

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import signal
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.core import commands, processes, temporary
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.systems.kind.engine import Engine
 
 KIND = "kind"

@@ -7,19 +7,17 @@ import json
 import os
 import re
 import shutil
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from pytest_k8sha.core import clock, commands, processes, wait
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError, WaitTimeout
 from pytest_k8sha.systems.kind import frozen_cgroups
 from pytest_k8sha.systems.kind.image_names import full_name
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
 
 ENGINES = ("docker", "podman", "nerdctl")
 """In the order in which kind itself prefers them."""

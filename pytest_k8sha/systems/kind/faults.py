@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import wait
@@ -12,8 +13,6 @@ from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 from pytest_k8sha.systems.kind.partitions import Partitions
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.systems.kind.engine import Engine, NodeContainer
 

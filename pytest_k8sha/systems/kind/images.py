@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
@@ -10,8 +11,6 @@ from pytest_k8sha.extension import K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.systems.kind.image_names import full_name
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.systems.kind.command import Kind
 
 __all__ = ["Images", "full_name"]

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 import shutil
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.systems.kind.command import Kind
 
 _FRESH = 10.0

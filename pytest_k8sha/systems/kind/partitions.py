@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
@@ -9,8 +10,6 @@ from pytest_k8sha.clusters.providers.base import Address
 from pytest_k8sha.extension import EnvironmentFailure
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.systems.kind.engine import Engine
 
 CHAIN = "K8SHA-PARTITION"

@@ -6,17 +6,15 @@ from __future__ import annotations
 
 import shutil
 import sys
+from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.providers.base import Prerequisite
 from pytest_k8sha.core import commands
 from pytest_k8sha.extension import EnvironmentFailure, K8shaError
 from pytest_k8sha.systems.kind import command
 from pytest_k8sha.systems.kind.engine import Engine
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 INOTIFY = {"max_user_watches": 524288, "max_user_instances": 512}
 """The limits that several clusters need

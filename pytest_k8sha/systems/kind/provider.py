@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import secrets
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -32,8 +33,6 @@ from pytest_k8sha.systems.kind.options import KindOptions
 from pytest_k8sha.systems.kind.preflight import preflight, require_prerequisites, start_remedy
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.client import Client

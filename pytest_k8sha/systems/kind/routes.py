@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from ipaddress import ip_network
 from itertools import product
 from typing import TYPE_CHECKING
@@ -10,8 +11,6 @@ from pytest_k8sha.extension import UsageError
 from pytest_k8sha.systems.kind.engine import Engine
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.extension import Object
 
 

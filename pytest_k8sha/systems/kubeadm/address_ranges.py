@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core.yaml_io.parser import InvalidYaml
 from pytest_k8sha.extension import AddressRange, RangeSource, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.address_ranges import Purpose, Reader
 

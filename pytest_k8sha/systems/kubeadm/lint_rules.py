@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.network_rules import RANGES, range_mistakes
 from pytest_k8sha.systems.kubeadm.address_ranges import FIELDS, configured
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 CONTROL_PLANE = Rule(

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
 from pytest_k8sha.extension import HubEngine, annotations_of, name_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
     from pytest_k8sha.extension import Object
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.patches import Step, apply_step
@@ -10,8 +11,6 @@ from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, red
 from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 TYPES, SCHEDULING, PREFERENCE = "types.kubefed.io", "scheduling.kubefed.io", "ReplicaSchedulingPreference"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated
@@ -16,8 +17,6 @@ from pytest_k8sha.systems.linkerd.policy_evaluation import has_proxy
 from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TARGETS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.units import duration
@@ -9,8 +10,6 @@ from pytest_k8sha.extension import FieldPath, Rule, labels_of, lint_rule, value_
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 NOT_MIRRORED = Rule(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule
@@ -10,8 +11,6 @@ from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 

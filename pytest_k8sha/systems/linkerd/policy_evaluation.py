@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import pairwise
@@ -30,8 +31,6 @@ from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.reachability import Workload

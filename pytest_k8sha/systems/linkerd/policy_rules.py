@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 from pytest_k8sha.systems.linkerd.policy_evaluation import DEFAULT_POLICY
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 ANNOTATED = (("", "Namespace"), ("", "Pod"), ("apps", "Deployment"), ("apps", "StatefulSet"), ("apps", "DaemonSet"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.patches import merge
@@ -17,8 +18,6 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.systems.linkerd.policy_evaluation import GROUP, has_proxy
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Cluster, MeshService, Object
 
 INJECT, COMPONENT = "linkerd.io/inject", "linkerd.io/control-plane-component"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.units import duration
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.linkerd.mistakes import INEFFECTIVE_ROUTE, REJECTED
 from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 SPLIT, PROFILE, ROUTE = ("split.smi-spec.io", "TrafficSplit"), ("linkerd.io", "ServiceProfile"), (GROUP, "HTTPRoute")

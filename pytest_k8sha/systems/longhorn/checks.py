@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Problem, resource_check
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.fixes import fix_replicas
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, name_of, value_at
@@ -10,8 +11,6 @@ from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, report
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 SHARE_NODES = "replica-soft-anti-affinity"

@@ -6,6 +6,7 @@ A job runs for the volumes of its namespace with the label of its name, or of on
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import (
@@ -24,8 +25,6 @@ from pytest_k8sha.suites.availability.backup_schedules import allowed_age, descr
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 

@@ -3,7 +3,7 @@ serve it and no lost cluster."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
@@ -16,8 +16,6 @@ from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, WaitTimeout, 
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.extension import Cluster, Judge, Object

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
@@ -22,8 +23,6 @@ from pytest_k8sha.rules.lint.network_rules import POOL, RANGES, range_mistakes
 from pytest_k8sha.systems.metallb.address_ranges import GROUP, ranges_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 PREFIXES = ("metallb.io/", "metallb.universe.tf/")

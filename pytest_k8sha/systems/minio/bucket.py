@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -14,8 +15,6 @@ from pytest_k8sha.systems.minio.client import ALIAS
 from pytest_k8sha.systems.minio.discovery import discover
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.extension import Cluster, ObjectRef
     from pytest_k8sha.systems.minio.client import Client
     from pytest_k8sha.systems.minio.discovery import Minio

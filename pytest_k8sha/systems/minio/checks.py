@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Problem, resource_check
@@ -10,8 +11,6 @@ from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, Storag
 from pytest_k8sha.systems.minio.server_loss import check_server_loss
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
 
 MIN_SERVERS = 4

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.layout import Layout
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from pytest_k8sha.extension import Cluster, Object
 
 DEFAULT_PORT = 9000

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, Image, LintRules, Rule, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATION
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Container, Finding, Object, Scope
 
 _SERVER = Image(repositories=("minio/minio", "quay.io/minio/minio"), programs=("mc",), variables=r"(MINIO|MC)_\w+")

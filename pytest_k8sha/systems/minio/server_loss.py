@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, Inconclusive, K8shaError, NotEvaluated, check
@@ -14,9 +16,6 @@ from pytest_k8sha.systems.minio.bucket import temporary_bucket
 from pytest_k8sha.systems.minio.discovery import discover
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.systems.minio.discovery import Minio

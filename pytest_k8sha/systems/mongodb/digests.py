@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.systems.mongodb.replica_set import seconds
 from pytest_k8sha.systems.mongodb.session import DATABASE
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.systems.mongodb.session import MongoSession
     from pytest_k8sha.systems.mongodb.transports import Document
 

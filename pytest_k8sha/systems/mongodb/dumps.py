@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.mongodb import digests
 from pytest_k8sha.systems.mongodb.session import MongoSession
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.extension import Server

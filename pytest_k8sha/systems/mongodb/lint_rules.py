@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Image, LintRules, lint_rule, value_at
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.mistakes import FORBIDDEN, MEMBERS, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Container, Finding
 
 PROGRAMS = ("mongod", "mongo", "mongosh", "mongodump", "mongorestore")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -21,8 +22,6 @@ from pytest_k8sha.extension import Server
 from pytest_k8sha.systems.mysql.client import BATCH, CONNECT, FIND_CLIENT, MysqlClient
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 LONG_TRANSACTION = 3600.0

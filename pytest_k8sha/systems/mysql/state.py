@@ -4,13 +4,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Inconclusive, Replication, Status
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 GROUP_SUSPICION = 5.0
 """Seconds until Group Replication suspects a silent member. It cannot be configured."""

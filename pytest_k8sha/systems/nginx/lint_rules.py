@@ -3,6 +3,7 @@ a server in test manifests."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from difflib import get_close_matches
 from functools import cache, lru_cache
 from pathlib import Path
@@ -11,8 +12,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, lint_rule, value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.containers.pods import Pod
 

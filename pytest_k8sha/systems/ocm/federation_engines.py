@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.disaster_recovery.multicluster.engines import customize_for_cluster
@@ -9,8 +10,6 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
 from pytest_k8sha.extension import HubEngine, name_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
     from pytest_k8sha.extension import Object
 

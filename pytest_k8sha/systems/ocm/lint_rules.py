@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
@@ -9,8 +10,6 @@ from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, val
 from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 CLUSTER, WORK = "cluster.open-cluster-management.io", "work.open-cluster-management.io"

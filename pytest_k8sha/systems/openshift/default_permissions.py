@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from pytest_k8sha.rules.tenancy.default_permissions import DefaultPermissions
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 READ = frozenset({"get", "list", "watch"})
 

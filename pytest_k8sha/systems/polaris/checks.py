@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import SystemAbsent
@@ -12,8 +13,6 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.systems.polaris import WEBHOOK
 from pytest_k8sha.systems.polaris.exempting_annotations import EXEMPT
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Container, Finding, Object, Scope
     from pytest_k8sha.rules.lint.containers.pods import File
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
@@ -22,7 +23,6 @@ from pytest_k8sha.systems.postgres.session import TIMELINE, PostgresSession
 from pytest_k8sha.systems.postgres.tables import read_server
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sequence
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table

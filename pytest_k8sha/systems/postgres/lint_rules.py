@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from posixpath import join, normpath, relpath
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, REPLICATION
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks, server_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Container, Finding
     from pytest_k8sha.rules.lint.containers.shell import Command
 

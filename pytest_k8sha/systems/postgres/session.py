@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -12,8 +13,6 @@ from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.systems.postgres.psql import Psql
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.extension import Record, Server
 
 TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"

@@ -7,6 +7,7 @@ meantime must contain them.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.extension import SqlRefused
 from pytest_k8sha.systems.postgres.transactions import WRAPAROUND, Transactions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.faults.probes.stores import Sql
     from pytest_k8sha.systems.postgres.psql import Psql

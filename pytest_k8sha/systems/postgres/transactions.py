@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -9,8 +10,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import SqlRefused
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from pytest_k8sha.faults.probes.stores import Sql
 
 LONGEST_TRANSACTION = 3600.0

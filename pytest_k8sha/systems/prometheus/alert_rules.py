@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import promql_parser as ast
@@ -10,8 +11,6 @@ from pytest_k8sha.systems.prometheus import exporters, promql, templates
 from pytest_k8sha.systems.prometheus.mistakes import ALWAYS, EMPTY_LABEL, NEVER, UNRELIABLE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import FieldPath, Finding, Object
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
     from pytest_k8sha.systems.prometheus.series import Series

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]

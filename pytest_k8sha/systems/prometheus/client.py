@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 import promql_parser as ast
@@ -16,9 +17,6 @@ from pytest_k8sha.extension import Inconclusive, redact_text
 from pytest_k8sha.faults.probes.metric_sources import ClusterAges, LoadedRule, MetricSample, MissingSeries
 from pytest_k8sha.systems.prometheus import promql
 from pytest_k8sha.systems.prometheus.series_search import SeriesSearch
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
 
 T = TypeVar("T")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import MIRRORED, Series
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
     from pytest_k8sha.extension import FieldPath, Finding
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import tomllib
+from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.lint.engine.structure import nearest
 from pytest_k8sha.systems.prometheus import promql
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.extension import FieldPath, Finding, Object, Rule
 
 _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import LintRules, lint_rule
@@ -19,8 +20,6 @@ from pytest_k8sha.systems.prometheus.mistakes import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 _KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import FileProblem
@@ -16,8 +17,6 @@ from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.series import MIRRORED
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.extension import Cluster
 
 

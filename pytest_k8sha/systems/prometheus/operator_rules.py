@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, labels_of, selects, value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, UNUSED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 SELECTED_BY = {

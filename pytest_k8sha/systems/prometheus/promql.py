@@ -5,12 +5,9 @@ from __future__ import annotations
 import json
 import re
 import warnings
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 import promql_parser as ast
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 MAX_OPERATORS = 250
 """The library overflows the stack of the process on a deeply nested expression."""

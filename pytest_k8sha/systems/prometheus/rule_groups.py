@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -15,8 +16,6 @@ from pytest_k8sha.systems.prometheus.mistakes import INVALID_RULE, NOT_ANALYZED,
 from pytest_k8sha.systems.prometheus.rule_context import context_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import FieldPath, Finding, Object, Scope
     from pytest_k8sha.systems.prometheus.rule_context import RuleContext
 

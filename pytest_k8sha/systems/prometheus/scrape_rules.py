@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +13,6 @@ from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHER_CLUSTER, UNUSED, WRONG_DATA
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import FieldPath, Finding, Object
 
 ACTIONS = ("replace", "hashmod", "lowercase", "uppercase", "keepequal", "dropequal")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import redact_text
@@ -11,8 +12,6 @@ from pytest_k8sha.systems.prometheus.mistakes import NEVER, UNRELIABLE
 from pytest_k8sha.systems.prometheus.series import Series
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from promql_parser import VectorSelector
 
     from pytest_k8sha.extension import FieldPath, Finding

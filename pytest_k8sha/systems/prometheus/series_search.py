@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from difflib import SequenceMatcher
-from typing import TYPE_CHECKING
 
 import promql_parser as ast
 
 from pytest_k8sha.faults.probes.metric_sources import MissingSeries
 from pytest_k8sha.systems.prometheus import exporters, promql
 from pytest_k8sha.systems.prometheus.expression_rules import ABSENT
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
 
 _TARGET_LABELS = frozenset({"job", "cluster"})
 """Their values do not depend on what happens in the target."""

@@ -6,6 +6,7 @@ Rancher does not count usage across namespaces. It gives each a ResourceQuota, a
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import format_quantity, is_quantity, parse
@@ -28,7 +29,6 @@ from pytest_k8sha.systems.rancher import API_VERSION, GROUP, QUOTA_LABEL
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
     from fractions import Fraction
 
     from pytest_k8sha.extension import Cluster, Judge, Object

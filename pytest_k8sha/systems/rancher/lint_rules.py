@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, annotations_of, labels_of, lint_rule
@@ -10,8 +11,6 @@ from pytest_k8sha.systems.rancher import GROUP
 from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 _SUBJECTS = (("userName", "userPrincipalName"), ("groupName", "groupPrincipalName"), ("serviceAccount",))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
@@ -18,8 +19,6 @@ from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.extension import Replication

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Mapping
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
 from pytest_k8sha.extension import nonce
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.systems.redis.session import RedisSession
 
 _FIND = f"""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import seconds
@@ -12,8 +13,6 @@ from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_pro
 from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools, ready_daemons
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 MAX_HEALTH_AGE = 600.0

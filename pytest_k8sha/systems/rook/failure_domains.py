@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Problem, labels_of, name_of, value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.systems.rook.fixes import DAEMONS, LOCATION
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.extension import Object
 
 DEVICE_CLASS = "device-class"

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED, STORAGE, VERSIONS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 GROUP = "ceph.rook.io"

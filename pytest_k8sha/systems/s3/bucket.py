@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core import clock
@@ -13,9 +15,6 @@ from pytest_k8sha.extension import EnvironmentFailure, Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
 
 

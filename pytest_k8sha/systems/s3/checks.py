@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from itertools import pairwise
@@ -19,8 +20,6 @@ from pytest_k8sha.systems.s3 import object_lock
 from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Retention, opened
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
     from pytest_k8sha.extension import Judge
     from pytest_k8sha.systems.s3.bucket import Care, Item

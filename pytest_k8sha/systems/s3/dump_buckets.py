@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -11,8 +12,6 @@ from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.systems.s3.bucket import S3
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 CHUNK_BYTES = 1 << 18

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.extension import EnvironmentFailure
 from pytest_k8sha.reports.nightly.store import size_limit, split_bucket
 from pytest_k8sha.systems.s3.bucket import s3_client
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 class BucketStore:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from pytest_k8sha.extension import WorkloadOperator
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 KAFKA = ("kafka.strimzi.io", "Kafka")
 KAFKA_NODE_POOL = ("kafka.strimzi.io", "KafkaNodePool")

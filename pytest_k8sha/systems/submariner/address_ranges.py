@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import AddressRange, Membership, RangeSource, name_of, value_at
 from pytest_k8sha.systems.submariner import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
     from pytest_k8sha.rules.address_ranges import Purpose, Reader
 

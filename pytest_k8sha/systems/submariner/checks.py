@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -26,8 +27,6 @@ from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.lint_rules import cluster_mistakes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 GATEWAYS = [f"kind:gateways.{GROUP}"]

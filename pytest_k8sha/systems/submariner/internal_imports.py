@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any
 
 from pytest_k8sha.extension import annotations_of, labels_of
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
 
 SOURCE = ("lighthouse.submariner.io/sourceNamespace", "multicluster.kubernetes.io/service-name")
 """The labels or annotations that name the source Service (namespace and name) on Submariner's internal imports, which

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, resource_check
@@ -9,8 +10,6 @@ from pytest_k8sha.systems.prometheus.checks import CONTROLS
 from pytest_k8sha.systems.thanos import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Object
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -19,8 +20,6 @@ from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, Gap, HostNetw
 from pytest_k8sha.systems.vcluster.values import host_access, switched_on
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 CONFIG_SECRET = "vc-config-{}"  # noqa: S105 - the name of a Secret

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
@@ -9,8 +10,6 @@ from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 _VALUES = ConfigFormat(values.are_in, invalid=values.INVALID, name="the values of vcluster")

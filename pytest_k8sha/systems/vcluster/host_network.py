@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.tenancy.network.evaluate import evaluate, is_port, judge
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.policy import Policy
 
 MANAGED_BY = "vcluster.loft.sh/managed-by"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.yaml_io import tree
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.vcluster import values
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
 
 HOST_POLICY = Rule(

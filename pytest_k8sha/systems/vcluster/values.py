@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.extension import Finding
 

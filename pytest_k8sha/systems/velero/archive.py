@@ -10,7 +10,9 @@ import gzip
 import json
 import re
 import zlib
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
@@ -22,9 +24,6 @@ from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero.template import Choice, includes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
     from pytest_k8sha.systems.s3.bucket import Bucket, Item
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
@@ -22,8 +23,6 @@ from pytest_k8sha.systems.velero.schedules import inactive_reason, omissions_of,
 from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Judge, Object
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.modifiers import Modifiers

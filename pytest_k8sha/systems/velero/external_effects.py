@@ -7,12 +7,11 @@ an object that represents an external resource may delete that resource.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 

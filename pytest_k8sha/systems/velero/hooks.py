@@ -8,6 +8,7 @@ none.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
 

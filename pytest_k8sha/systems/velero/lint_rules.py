@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.containers.pods import script_of
 from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.extension import Finding, Object, Scope
     from pytest_k8sha.rules.lint.containers.pods import Pod
 

@@ -9,7 +9,9 @@ from __future__ import annotations
 import copy
 import json
 import re
+from collections.abc import Mapping
 from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
 from pydantic import BeforeValidator, Field, field_validator, model_validator
@@ -22,9 +24,6 @@ from pytest_k8sha.core.yaml_io.models import load as typed
 from pytest_k8sha.extension import selects
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.extension import Object
 

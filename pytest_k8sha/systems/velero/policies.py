@@ -6,6 +6,7 @@ exclude anything.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from fractions import Fraction
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
@@ -17,8 +18,6 @@ from pytest_k8sha.core.yaml_io.models import load_text as typed_text
 from pytest_k8sha.extension import FileProblems, Inconclusive
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.extension import Cluster
 
 Words = Annotated[str, Field(pattern="^(in|ex)cluded(Cluster|Namespace)ScopedResources$")]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
@@ -13,8 +14,6 @@ from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,8 +19,6 @@ from pytest_k8sha.extension import Impact, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.systems.velero.archive import API
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan

@@ -3,6 +3,7 @@ Schedule."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Self
@@ -10,8 +11,6 @@ from typing import TYPE_CHECKING, Any, Self
 from pytest_k8sha.extension import selects
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.extension import Kind
     from pytest_k8sha.systems.velero.policies import Policy, VolumeRule

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
@@ -31,9 +33,6 @@ from pytest_k8sha.systems.velero import expected, external_effects, hooks, modif
 from pytest_k8sha.systems.velero.archive import API, ENDED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import Plan

@@ -5,6 +5,7 @@ The object store has ``BACKUP-volumeinfo.json.gz``, a list with an entry for eac
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +19,6 @@ from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import re
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -23,8 +24,6 @@ from pytest_k8sha.whatif.change.effects import SERVED_ELSEWHERE, Effect, harmful
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.resources import Object

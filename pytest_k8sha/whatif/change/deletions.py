@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -14,8 +15,6 @@ from pytest_k8sha.whatif.change.effects import Effect, harmful, of_object, skipp
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.change.states import Rehearsal
 

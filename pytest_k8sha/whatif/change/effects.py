@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding, Location, ref_of
@@ -9,8 +10,6 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.change.manifests import Key
 

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 _PASSIVE = re.compile(r".*(Monitor|Rule|Route|(Network|Authorization)Policy|Autoscaler)|VirtualService|ScaledObject")

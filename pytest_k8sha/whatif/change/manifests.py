@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube import manifests, names
@@ -11,9 +13,6 @@ from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 

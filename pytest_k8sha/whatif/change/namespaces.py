@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -12,8 +13,6 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.resources import Object
 

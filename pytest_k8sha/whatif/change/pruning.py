@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.changes import DEPLOYMENT_TOOLS, managed_by
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 _PLAIN_KINDS = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -26,8 +27,6 @@ from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal

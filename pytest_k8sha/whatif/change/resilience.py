@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -12,8 +13,6 @@ from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.change.states import Rehearsal, State

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -18,8 +19,6 @@ from pytest_k8sha.whatif.change.generated_objects import may_generate
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _RESOURCES = {

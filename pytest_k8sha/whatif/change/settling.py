@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -22,8 +23,6 @@ from pytest_k8sha.whatif.change import binding
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
 

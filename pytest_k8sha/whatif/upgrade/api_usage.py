@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, value_at
@@ -13,8 +14,6 @@ from pytest_k8sha.whatif.upgrade import removed_apis
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
     from pytest_k8sha.whatif.upgrade.removed_apis import Removal

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.whatif.scenarios import POOL_LABELS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 

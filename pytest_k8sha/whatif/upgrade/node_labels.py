@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,6 @@ from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.node_selectors import NodeSelector
     from pytest_k8sha.whatif.upgrade.plan import Upgrade

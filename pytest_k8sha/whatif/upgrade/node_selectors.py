@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,6 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.workloads.node_affinity import holds
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 _SELECTS_NODES = re.compile(r".*[nN]ode(Label)?Selector(s|Terms)?|peerSelector|allowedTopologies")

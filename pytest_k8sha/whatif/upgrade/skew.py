@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
@@ -14,8 +15,6 @@ from pytest_k8sha.whatif.upgrade.plan import kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 _LISTED = 3

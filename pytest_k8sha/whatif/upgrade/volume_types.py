@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
@@ -9,8 +10,6 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.plan import Upgrade
 

@@ -13,6 +13,7 @@ import json
 import os
 import re
 import shutil
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,8 +23,6 @@ from pytest_k8sha.core import clock, files, processes, temporary
 from pytest_k8sha.core.errors import ProgramUnavailable
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.local.components import Family
 

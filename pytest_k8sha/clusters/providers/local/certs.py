@@ -9,7 +9,7 @@ import ipaddress
 import os
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -18,9 +18,6 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
 from pytest_k8sha.core import clock
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 _LIFE = timedelta(days=365)
 _DAY = timedelta(days=1)

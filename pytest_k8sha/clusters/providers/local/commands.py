@@ -5,16 +5,15 @@ from __future__ import annotations
 import base64
 import json
 import secrets
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.providers.local import kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.local.layout import Layout, Member
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
 

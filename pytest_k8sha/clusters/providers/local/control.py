@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import json
 import socket
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 from pytest_k8sha.clusters.providers.local import layout
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
 
 _ORDER_TIMEOUT = 30.0
 

@@ -21,6 +21,7 @@ import urllib.error
 import urllib.request
 import zipfile
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
@@ -28,8 +29,6 @@ from pytest_k8sha.core import files, wait
 from pytest_k8sha.core.errors import ChecksumMismatch, EnvironmentFailure
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import Progress
 
 _TIMEOUT = 15.0

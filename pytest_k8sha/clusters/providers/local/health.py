@@ -9,10 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 import ssl
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from pathlib import Path
+from pathlib import Path
 
 _LENGTH = re.compile(r"(?i)\r\ncontent-length: *(\d+)")
 

@@ -11,15 +11,13 @@ restored, as with TCP retransmission.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _CHUNK = 64 * 1024
 _CONNECT_WITHIN = 2.0

@@ -7,6 +7,7 @@ lease is renewed and no pod starts or ends, so to the control plane the node has
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import is_ready
@@ -16,8 +17,6 @@ from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.model import Impact, Run
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
 

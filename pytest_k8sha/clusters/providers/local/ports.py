@@ -15,12 +15,9 @@ import random
 import socket
 import zlib
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from pytest_k8sha.core.errors import EnvironmentFailure
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 FIRST, LAST = 20000, 29999
 BLOCK = 200

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import shutil
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local import build, conda, download
@@ -13,9 +15,6 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.local.components import Family
     from pytest_k8sha.clusters.providers.local.versions import Versions

@@ -10,6 +10,7 @@ If no Kubernetes version is requested, the newest on this machine is used, else 
 from __future__ import annotations
 
 import shutil
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -31,8 +32,6 @@ from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import ProgramUnavailable
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.core.settings import Settings
 

@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import sys
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -25,8 +26,6 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess

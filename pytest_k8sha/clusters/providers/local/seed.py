@@ -16,16 +16,15 @@ import hashlib
 import json
 import re
 import uuid
+from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, files, wait
 from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.etcd import Etcd
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
 

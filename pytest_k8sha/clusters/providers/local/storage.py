@@ -11,15 +11,14 @@ from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local import commands
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
     from pytest_k8sha.clusters.providers.local.control import Control
     from pytest_k8sha.clusters.providers.local.layout import Layout, Member

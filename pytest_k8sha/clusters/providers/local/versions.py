@@ -5,14 +5,11 @@ from __future__ import annotations
 import json
 import os
 import re
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from pytest_k8sha.clusters.providers.local.commands import ETCDCTL, ETCDUTL, KUBECTL
 from pytest_k8sha.core import files, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 _NUMBER = re.compile(r"v?(\d+\.\d+\.\d+)")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -19,8 +20,6 @@ from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.snapshot import annotated
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -17,8 +18,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.processes import ProcessId
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.core.safety.journal import Journal
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of, owner_of, value_at
@@ -14,8 +15,6 @@ from pytest_k8sha.core import text
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _SHOWN = 5

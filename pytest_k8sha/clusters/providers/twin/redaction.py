@@ -7,6 +7,7 @@ replaced, except in the fields that identify, select and place workloads.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from enum import Enum, auto
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
@@ -20,8 +21,6 @@ from pytest_k8sha.core.safety.free_text import HARMLESS, SENSITIVE, redact_text
 from pytest_k8sha.core.safety.redact import is_credential
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 

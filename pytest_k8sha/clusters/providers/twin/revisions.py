@@ -6,14 +6,13 @@ A controller compares a revision byte by byte with its own encoding of the pod t
 from __future__ import annotations
 
 import uuid
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, owner_of, value_at
 from pytest_k8sha.clusters.providers.twin.resources import REVISIONS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot

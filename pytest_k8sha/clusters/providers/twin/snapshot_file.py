@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, BinaryIO, NoReturn
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
@@ -19,9 +21,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 FORMAT, FORMAT_VERSION = "k8sha-snapshot", 1

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.names import is_path_segment as is_path_segment
@@ -15,8 +16,6 @@ from pytest_k8sha.clusters.providers.twin.resources import GROUPS_WITHOUT_PREFIX
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.kube.etcd import Etcd
     from pytest_k8sha.clusters.kube.resources import Object
 

@@ -7,14 +7,13 @@ named, and is inconclusive if a whole table is missing or empty.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
-
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
 
 _RETRY = "run the backup job and repeat the check, or list the table under `excluded` in the restore plan"

@@ -7,13 +7,13 @@ provides `DumpScripts` and a `Table` for each of its tables, collections or key 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from pytest_k8sha.disaster_recovery.databases.operators import Database
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.clusters.kube.resources import Object

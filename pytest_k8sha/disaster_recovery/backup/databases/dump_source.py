@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -12,8 +13,6 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan

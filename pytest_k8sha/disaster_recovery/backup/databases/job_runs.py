@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -9,8 +10,6 @@ from pytest_k8sha.clusters.kube.objects import controller
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 CLOCK_SKEW = 5.0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,6 @@ from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.clusters.kube.resources import Object

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -25,8 +26,6 @@ from pytest_k8sha.disaster_recovery.databases.engine import Server
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.execute import Executed
     from pytest_k8sha.clusters.kube.resources import Object

@@ -6,6 +6,7 @@ from __future__ import annotations
 import codecs
 import sys
 import zipfile
+from collections.abc import Callable, Iterator
 from functools import partial
 from io import BytesIO
 from pathlib import Path, PurePosixPath
@@ -18,8 +19,6 @@ from pytest_k8sha.core.yaml_io.encoding import encoding_of
 from pytest_k8sha.disaster_recovery.backup.files import below
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     Member = tuple[str, int, Callable[[], bytes]]
     """A file's name, its declared size, and a function that reads it."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import TYPE_CHECKING
@@ -9,8 +10,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.disaster_recovery.backup.helper_pod import HelperPod
 
 MARK = "k8sha-part"

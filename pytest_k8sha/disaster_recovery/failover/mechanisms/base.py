@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, K8shaErr
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 

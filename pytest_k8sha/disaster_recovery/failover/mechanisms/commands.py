@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.manifests import fill
@@ -12,9 +14,6 @@ from pytest_k8sha.disaster_recovery.failover.plan import is_call
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.failover.plan import Orders
 
 

@@ -6,6 +6,7 @@ Users follow when the old address expires from their resolvers' caches, so the T
 from __future__ import annotations
 
 import socket
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
@@ -18,8 +19,6 @@ from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
 )
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.disaster_recovery.failover.plan import Records
 
 

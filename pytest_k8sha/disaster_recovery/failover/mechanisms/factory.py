@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
@@ -11,9 +13,7 @@ from pytest_k8sha.disaster_recovery.failover.mechanisms.object_patch import Obje
 from pytest_k8sha.disaster_recovery.failover.plan import installed_kinds
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from contextlib import AbstractContextManager
-    from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism

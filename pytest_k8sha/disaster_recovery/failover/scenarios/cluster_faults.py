@@ -3,9 +3,11 @@ cut the network."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from pydantic import model_validator
@@ -22,9 +24,6 @@ from pytest_k8sha.faults.chaos.spec import COMPONENTS, Choice, ExperimentSpec, S
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
     from pytest_k8sha.faults.chaos.engine import Plan as Pinned

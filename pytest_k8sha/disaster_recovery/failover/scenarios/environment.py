@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
@@ -24,9 +26,7 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
     from contextlib import AbstractContextManager
-    from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, Status

@@ -6,6 +6,7 @@ import re
 from bisect import bisect_left
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock, http_request
@@ -23,8 +24,6 @@ from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism
     from pytest_k8sha.disaster_recovery.failover.plan import Plan

@@ -5,6 +5,7 @@ The checks that evaluate a trial are in `pytest_k8sha.suites.failover`.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Any
@@ -22,8 +23,6 @@ from pytest_k8sha.faults.probes import summary as probes_summary
 from pytest_k8sha.faults.probes.outage import Fault, span
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import Part
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment, Return
     from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic

@@ -3,8 +3,10 @@ bypass the mechanism. Each acknowledgement is recorded with the member that sent
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.clusters import undo
@@ -21,8 +23,6 @@ from pytest_k8sha.faults.probes.stores import HttpStore
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-    from pathlib import Path
     from types import TracebackType
 
     from pytest_k8sha.clusters.cluster import Cluster

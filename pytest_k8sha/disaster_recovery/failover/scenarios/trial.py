@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Any
@@ -14,8 +15,6 @@ from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.split_brain import writer_terms
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import Return
     from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch

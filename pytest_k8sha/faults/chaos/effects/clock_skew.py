@@ -7,6 +7,7 @@ the experiment is inconclusive.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from email.utils import parsedate_to_datetime
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from pytest_k8sha.faults.chaos.effects.before_after import UNREACHED, is_servers
 from pytest_k8sha.faults.chaos.effects.meters import TargetsMeter, effect_absent, effect_present, effect_unknown
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Observation
 

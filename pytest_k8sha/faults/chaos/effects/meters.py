@@ -6,6 +6,7 @@ observation is unknown and the experiment is inconclusive.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Literal, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
@@ -13,8 +14,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engine import Observation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
 

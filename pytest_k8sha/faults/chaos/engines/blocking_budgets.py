@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy
 from pytest_k8sha.rules.workloads.model import age, budget_selects, controller, is_ready, is_serving, is_terminated
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.errors import ApiError
     from pytest_k8sha.faults.chaos.engine import Target

@@ -7,6 +7,7 @@ another member may answer at the load-balanced address.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,8 +19,6 @@ from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import Listener
     from pytest_k8sha.faults.chaos.engine import Plan

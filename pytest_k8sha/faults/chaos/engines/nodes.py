@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
@@ -20,8 +21,6 @@ from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE, is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.chaos.engine import Plan

@@ -5,6 +5,7 @@ All other traffic continues, so clients still reach the pods. That is how a spli
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
@@ -18,8 +19,6 @@ from pytest_k8sha.faults.chaos.engine import Candidates, Observation, PartitionB
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.chaos.engine import Plan, Target

@@ -5,6 +5,7 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
@@ -17,8 +18,6 @@ from pytest_k8sha.faults.chaos.engine import Candidates, ContainerKiller, Observ
 from pytest_k8sha.rules.workloads.model import Workload, is_serving
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.faults.chaos.engine import Plan

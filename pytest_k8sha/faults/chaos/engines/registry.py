@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import ChainMap
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
@@ -15,8 +15,6 @@ from pytest_k8sha.faults.chaos.engines.partition import PartitionEngine
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import ChaosEngine
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec

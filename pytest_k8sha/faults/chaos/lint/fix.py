@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import FileProblems
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.lint.engine.result import split
 from pytest_k8sha.rules.lint.engine.text_edits import apart, fixed
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.engine.shapes import Bundle
 

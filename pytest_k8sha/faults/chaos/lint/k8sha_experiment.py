@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
 from pytest_k8sha.rules.lint.engine.finding import Rule
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.finding import Report
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
-
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.rules.lint.chaos_linters import Identity, ManifestLinter
     from pytest_k8sha.rules.lint.engine.finding import Rule

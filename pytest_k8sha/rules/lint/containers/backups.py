@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.system_rules import catalogue
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.engine.finding import Severity

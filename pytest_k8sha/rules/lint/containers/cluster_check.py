@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.objects import REFUSED
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container
 

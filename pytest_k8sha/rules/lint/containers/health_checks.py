@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.containers.pods import SHELLS
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
 from pytest_k8sha.rules.lint.system_rules import image_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command

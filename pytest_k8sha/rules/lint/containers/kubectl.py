@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Script
     from pytest_k8sha.rules.lint.containers.shell import Command

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from posixpath import normpath
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.lint.containers import shell
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from pytest_k8sha.rules.lint.containers.shell import Command
     from pytest_k8sha.rules.workloads.objects import Object
 

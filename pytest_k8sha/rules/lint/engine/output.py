@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
@@ -10,8 +11,6 @@ from pytest_k8sha.core.text import printable
 from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
     from pytest_k8sha.rules.lint.engine.result import LintResult
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import limits, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure, FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import encoding
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 SUFFIXES = (*yaml_io.SUFFIXES, ".json")
 

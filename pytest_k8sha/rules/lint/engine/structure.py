@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import binascii
 import re
+from collections.abc import Collection
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import TYPE_CHECKING
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.lint.engine.finding import Edit, Report, Rule
 from pytest_k8sha.rules.lint.engine.text_edits import replaced, wrapped
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.shapes import Shape
 

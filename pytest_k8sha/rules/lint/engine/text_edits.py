@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from bisect import bisect_right, insort
+from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -12,8 +13,6 @@ from pytest_k8sha.core.yaml_io.tree import scalar
 from pytest_k8sha.rules.lint.engine.finding import Edit
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report
 

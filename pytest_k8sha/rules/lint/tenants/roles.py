@@ -5,6 +5,7 @@ Only bindings to users and groups count: the service accounts of controllers nee
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.workloads.objects import Object

@@ -5,6 +5,7 @@ A fix is derived from the binding and not from a finding, so all findings that t
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -30,8 +31,6 @@ from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.fix import Change
     from pytest_k8sha.rules.judge import Judge

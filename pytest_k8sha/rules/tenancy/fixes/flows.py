@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.tenancy.fixes.bindings import owners
 from pytest_k8sha.rules.tenancy.flow_control import API
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.flow_control import Flow
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.tenancy.network import policy
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.fix import Change
     from pytest_k8sha.rules.tenancy.tenant import Tenant

@@ -6,6 +6,7 @@ counts as compliant (https://kubernetes.io/docs/concepts/security/pod-security-s
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
@@ -14,8 +15,6 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
     Object = Mapping[str, Any]

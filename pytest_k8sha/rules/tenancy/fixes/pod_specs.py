@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import condition, controller, is_terminated, name_of
 from pytest_k8sha.core.errors import K8shaError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
 
     Templates = dict[str, Mapping[str, Any]]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
@@ -9,8 +10,6 @@ from pytest_k8sha.rules.tenancy.promises import PROMISES
 from pytest_k8sha.rules.tenancy.tenant import TenancyModel
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from pytest_k8sha.clusters.spec import TenantOrder
 
 __all__ = ["PROMISES", "TenancyModel", "check_promises", "promised"]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from pydantic import BaseModel, ConfigDict, Field
@@ -17,9 +19,7 @@ from pytest_k8sha.rules.tenancy.models.base import promised
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
     from fractions import Fraction
-    from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object

@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.spec import TenantOrder
@@ -11,9 +13,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.tenancy.tenant import TenancyModel
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -6,13 +6,12 @@ lists users by e-mail address, limits four resources, and calls a complete tenan
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.kube.resources import Object
 
 RESOURCES = {"cpu": "requests.cpu", "memory": "requests.memory", "storage": "requests.storage", "pods": "pods"}

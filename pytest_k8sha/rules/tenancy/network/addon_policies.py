@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.tenancy.network.enforcers import Mesh, NetworkPlugin
 from pytest_k8sha.rules.tenancy.network.pod_facts import PodFacts, is_within
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Attribute
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod

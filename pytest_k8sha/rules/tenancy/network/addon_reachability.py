@@ -6,6 +6,7 @@ a workload is closed only if no choice opens it, whatever the parts that are not
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
@@ -34,8 +35,6 @@ from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
 from pytest_k8sha.rules.tenancy.network.steps import Step
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies

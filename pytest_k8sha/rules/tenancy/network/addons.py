@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -9,8 +10,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.enforcers import Enforcer

@@ -12,6 +12,7 @@ A connection carries up to `LANES` concurrent requests, one per stream, so a bat
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Self
@@ -23,8 +24,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, TransportError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 

@@ -6,7 +6,9 @@ and ``${z}``, and the pods have the label ``pod`` set to a, b or c.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
@@ -19,9 +21,6 @@ from pytest_k8sha.rules.tenancy.network.probe_pods import ProbePods, Site, addre
 from pytest_k8sha.rules.tenancy.network.survey import POD_PORTS, Rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, ProbeResult
     from pytest_k8sha.rules.tenancy.network.convergence import Settled

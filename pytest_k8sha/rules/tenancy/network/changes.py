@@ -6,6 +6,7 @@ second. That port must answer in the same round in which the first does not, so 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, dial, dialled
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane

@@ -3,6 +3,7 @@ They open TCP connections and close them without sending data."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CONTAINER = "probe"

@@ -7,10 +7,8 @@ policy parser rejects them.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from collections.abc import Mapping
+from typing import Any
 
 GROUP, PLURAL, KIND = "policy.networking.k8s.io", "clusternetworkpolicies", "ClusterNetworkPolicy"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.conditions import Condition, End
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod

@@ -7,14 +7,13 @@ case.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator
 from ipaddress import ip_network
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST, PROTOCOLS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Selector
 
 End = Literal["source", "target"]

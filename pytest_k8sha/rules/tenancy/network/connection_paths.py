@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.rules.tenancy.network import pod_facts, witness
@@ -10,8 +11,6 @@ from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.steps import allowed
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.pod_facts import Resolver
     from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service
 from pytest_k8sha.rules.tenancy.network.evaluate import exemption, host_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
     from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.network.policy import Policy

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.tenancy.network.dial import PROBE_TIMEOUT, question
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.agnhost import Lane
     from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
     from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import secrets
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Outcome,
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.tenancy.network.agnhost import Lane
     from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Unknown, Variable
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Hashable, Iterable, Mapping
-
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
     from pytest_k8sha.rules.tenancy.network.policy import Direction

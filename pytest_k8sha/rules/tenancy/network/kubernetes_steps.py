@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
@@ -11,8 +12,6 @@ from pytest_k8sha.rules.tenancy.network.evaluate import Side
 from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all, tier
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort, Subject
     from pytest_k8sha.rules.tenancy.network.conditions import Condition, End
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy, Port

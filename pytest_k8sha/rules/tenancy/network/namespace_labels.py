@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -14,8 +15,6 @@ from pytest_k8sha.rules.tenancy.network.policy_gaps import matching_labels
 from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
     from pytest_k8sha.rules.tenancy.network.policy import Policy, Selector

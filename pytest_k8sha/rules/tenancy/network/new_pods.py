@@ -7,7 +7,7 @@ up. A server pod listens as early as it can, and is probed as soon as the API re
 from __future__ import annotations
 
 import secrets
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -27,7 +27,6 @@ from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL, SECURITY, ProbePods, image_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from concurrent.futures import Future
 
     from pytest_k8sha.clusters.cluster import Cluster

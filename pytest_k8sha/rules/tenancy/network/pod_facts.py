@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, lru_cache
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
@@ -21,8 +22,6 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.namespace_labels import is_protected
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
     from pytest_k8sha.rules.tenancy.network.endpoints import Labels, Namespace

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from ipaddress import ip_address, ip_network
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from pathlib import Path
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, model_validator
 from pydantic.alias_generators import to_camel
@@ -13,10 +15,6 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.model import ObjectRef
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from pathlib import Path
 
 GROUP = "networking.k8s.io"
 API_VERSION = f"{GROUP}/v1"

@@ -6,6 +6,7 @@ analysis finds what a rule opens on other ports or for other labels.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, UDP, NamedPort, Pod
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort
     from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector

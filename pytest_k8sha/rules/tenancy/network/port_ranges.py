@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import pairwise
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 PROTOCOLS = (TCP, UDP, SCTP)
 LAST = 65535

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -18,8 +19,6 @@ from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber, Server
 from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Pod, Service
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
 
 DEFAULT_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"

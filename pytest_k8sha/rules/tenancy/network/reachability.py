@@ -7,6 +7,7 @@ a pod that the tenant could create.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from ipaddress import ip_address
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.tenancy.network.policy_gaps import rule_requirements, wi
 from pytest_k8sha.rules.tenancy.network.port_ranges import PROTOCOLS, PortRange, in_words, ranges
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.spec import Visitor
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
     from pytest_k8sha.rules.tenancy.network.endpoints import Labels, Namespace

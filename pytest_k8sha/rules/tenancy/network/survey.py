@@ -3,6 +3,7 @@ with the policies enforced."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -39,8 +40,6 @@ from pytest_k8sha.rules.tenancy.network.rules import Rules as Rules
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.expectations import Destination, Visitor
     from pytest_k8sha.rules.tenancy.network.endpoints import Place

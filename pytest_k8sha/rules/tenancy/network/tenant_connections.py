@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from ipaddress import ip_network
@@ -21,8 +22,6 @@ from pytest_k8sha.rules.tenancy.network.reachability import Reachability, Tenant
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
     from pytest_k8sha.rules.tenancy.network.reachability import Opening

@@ -3,6 +3,7 @@ while a connection that depends only on it is probed. The run created these tena
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
@@ -19,8 +20,6 @@ from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
 from pytest_k8sha.rules.tenancy.network.survey import Rules
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Table
     from pytest_k8sha.rules.tenancy.network.convergence import Enforced

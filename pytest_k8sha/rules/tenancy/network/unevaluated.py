@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +13,6 @@ from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS, PolicyEffe
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.tenancy.network.endpoints import Namespace

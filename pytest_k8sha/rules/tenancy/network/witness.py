@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations, count, product
 from string import ascii_lowercase, digits
 from typing import TYPE_CHECKING
@@ -9,8 +10,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Junction, assign, atoms
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, Variable
 
     Witness = Mapping[Variable, str | None]

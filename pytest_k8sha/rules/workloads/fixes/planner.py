@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property, wraps
 from typing import TYPE_CHECKING, TypeVar
@@ -15,8 +16,6 @@ from pytest_k8sha.rules.workloads.remedies import workload_of
 from pytest_k8sha.rules.workloads.topology import Topology
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload

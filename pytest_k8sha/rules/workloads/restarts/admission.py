@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.workloads.objects import age, labels_of, newest, value_a
 from pytest_k8sha.rules.workloads.restarts import pod_security, policies, resource_bounds
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.admission_requests import Request
     from pytest_k8sha.rules.workloads.objects import Object

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -16,8 +17,6 @@ from pytest_k8sha.rules.workloads.pod_resources import containers
 from pytest_k8sha.rules.workloads.restarts.next_pods import claim_names
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.webhooks import Hook

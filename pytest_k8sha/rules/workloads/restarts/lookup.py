@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.rules.workloads.objects import Object
 
 _GROUPS = {

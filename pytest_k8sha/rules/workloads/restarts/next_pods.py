@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -13,8 +14,6 @@ from pytest_k8sha.rules.workloads.objects import annotations_of, is_terminated, 
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
     from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 _DEFAULTED = re.compile(r"[:;] ([^:;]+) (request|limit) for (?:init )?container ([^;]+)")

@@ -6,6 +6,7 @@ Pod affinity, topology spread and host ports are not evaluated: `k8sha whatif` a
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING
@@ -17,8 +18,6 @@ from pytest_k8sha.rules.workloads.restarts.next_pods import claim_names
 from pytest_k8sha.rules.workloads.taints import admits
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Inventory, Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup

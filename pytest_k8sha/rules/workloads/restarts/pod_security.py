@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.workloads.objects import annotations_of, value_at
 from pytest_k8sha.rules.workloads.pod_resources import containers
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.workloads.objects import Object
 
 _CAPABILITIES = {

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.workloads import match_conditions
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from pytest_k8sha.rules.workloads.admission_requests import Request
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup

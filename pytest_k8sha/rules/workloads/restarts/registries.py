@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
@@ -13,9 +15,6 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.rules.workloads.pod_resources import containers
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
-    from pathlib import Path
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -9,8 +10,6 @@ from pytest_k8sha.rules.workloads.objects import owner_of, value_at
 from pytest_k8sha.rules.workloads.pod_references import Reference, references
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.restarts.admission import Admission

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.workloads import pod_resources
@@ -9,8 +10,6 @@ from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.pod_resources import Amounts, amounts, declared, show
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.rules.workloads.objects import Object
 
 

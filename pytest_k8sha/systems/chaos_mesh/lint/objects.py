@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import units
@@ -23,8 +24,6 @@ from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 from pytest_k8sha.systems.chaos_mesh.lint.schemas import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.finding import Report
     from pytest_k8sha.rules.lint.engine.shapes import Bundle

@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 import threading
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import asdict
 from functools import reduce
@@ -31,8 +32,6 @@ from pytest_k8sha.extension import K8shaError, eventually, nonce
 from pytest_k8sha.systems.haproxy.example.settings import Settings as Member
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
     from pytest_k8sha.extension import Cluster
 

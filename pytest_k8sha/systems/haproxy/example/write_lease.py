@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import threading
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, http_request
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from pytest_k8sha.systems.haproxy.example.settings import Settings
 
 
