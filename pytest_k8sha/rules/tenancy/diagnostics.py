@@ -74,11 +74,7 @@ class Diagnosis:
 
 
 def collect(
-    cluster: Cluster,
-    namespaces: Iterable[str],
-    *,
-    findings: Iterable[Finding] = (),
-    personas: Iterable[Persona] = (),
+    cluster: Cluster, namespaces: Iterable[str], *, findings: Iterable[Finding] = (), personas: Iterable[Persona] = ()
 ) -> Diagnosis:
     """Returns the state of the namespaces and nodes, and the bindings of the findings' subjects. Anything that cannot
     be read within the budget is reported as missing, without raising an error."""

@@ -201,10 +201,7 @@ def _by_bindings(
         columns = zip(*(name.split("-") for name in members), strict=False)
         common_parts = [column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns)]
         name = "-".join(common_parts) or min(distinctive).partition(" ")[2]
-        yield (
-            members,
-            Owner(name, f"no owner label; RoleBinding subjects: {', '.join(sorted(distinctive))}"),
-        )
+        yield members, Owner(name, f"no owner label; RoleBinding subjects: {', '.join(sorted(distinctive))}")
 
 
 def _main_first(names: Iterable[str], owner: str) -> tuple[str, ...]:

@@ -86,11 +86,7 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
     except KeyError as error:
         problem = f"the placeholder ${{{error.args[0]}}} is unknown; allowed: {', '.join(sorted(values))}"
         raise FileProblems([FileProblem(str(path), 0, "", problem)]) from None
-    tenant_file, errors = validate(
-        lambda: TenantFile.model_validate(data),
-        document.lines,
-        describe=itemgetter("msg"),
-    )
+    tenant_file, errors = validate(lambda: TenantFile.model_validate(data), document.lines, describe=itemgetter("msg"))
     document.report_all(errors)
     return document.result(tenant_file)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -55,6 +56,14 @@ PLATFORM = (
 """The permissions that give control over the pods of a namespace, nearly all of them writes. Other reads are not
 checked, because some namespaces allow them to all users."""
 
+_review_check = partial(
+    check,
+    impact="observe",
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
+)
+
 
 def anonymous(cluster: Cluster) -> Persona:
     """Any user of a tenant can omit the credentials, and then has the permissions of the anonymous user."""
@@ -63,18 +72,14 @@ def anonymous(cluster: Cluster) -> Persona:
     return persona
 
 
-@check(
+@_review_check(
     "TEN-ACC-001",
     "No user and no service account of a tenant has any permission in a neighbour's namespaces",
     severity="critical",
-    impact="observe",
     why="A single unintended binding, often to a group, opens a tenant to its neighbour, and nothing in the tenant's "
     "own namespace shows it.",
     remedy="Bind roles inside the tenant's own namespaces and to its own groups only; no ClusterRoleBinding for "
     "tenants.",
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account of a tenant in each namespace of the other tenants."""
@@ -86,29 +91,25 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     }
     questions = [(persona, spaces[name]) for name, personas in people.items() for persona in personas]
     questions.append((anonymous(cluster), [namespace for tenant in tenants for namespace in tenant.namespaces]))
-    _scan(judge, cluster, questions, reviews_work(judge, tenants))
+    _scan(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
 
 
-@check(
+@_review_check(
     "TEN-ACC-002",
     "No user and no service account of a tenant has permissions at cluster scope",
     severity="critical",
-    impact="observe",
     why="Nodes, namespaces, volumes, roles and webhooks are shared: an account that may change one changes all "
     "tenants, and an account that may list them sees all tenants.",
     remedy="Give tenants Roles instead of ClusterRoleBindings; if they must see cluster-scoped objects, use a "
     "filtering proxy such as Capsule's.",
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
 )
 def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account on every cluster-scoped resource. Kinds that reveal nothing about other
     tenants may be read."""
     questions = [(persona, [""]) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), [""]))
-    _scan(judge, cluster, questions, reviews_work(judge, tenants))
+    _scan(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
 
 
@@ -120,20 +121,14 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     return sorted(cluster_namespaces - tenant_namespaces, key=lambda name: (name != "kube-system", name))
 
 
-@check(
+@_review_check(
     "TEN-ACC-009",
     "No user of a tenant reads secrets or changes anything in the platform's namespaces",
     severity="critical",
-    impact="observe",
     why="An account that reads a secret of kube-system or of the ingress controller, or runs a pod there, has the "
     "permissions of a component that serves every tenant.",
-    remedy=(
-        "Delete the binding; where the namespace belongs to the tenant, name it in the tenant's description. If the "
-        "binding has other subjects, remove only this one."
-    ),
-    controls=controls.ACCESS_CONTROL,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
+    remedy="Delete the binding; where the namespace belongs to the tenant, name it in the tenant's description. If the "
+    "binding has other subjects, remove only this one.",
 )
 def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account in the namespaces that belong to no tenant: reading Secrets, and every
@@ -142,32 +137,26 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     questions = [(persona, spaces) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), spaces))
     write_pairs = [pair for pair in served_pairs(cluster.kinds, namespaced=True) if pair.verb in DRY]
-    _scan(judge, cluster, questions, reviews_work(judge, tenants), list(dict.fromkeys([*PLATFORM, *write_pairs])))
+    _scan(judge, cluster, questions, tenants, list(dict.fromkeys([*PLATFORM, *write_pairs])))
     bindings.attach(judge, tenants)
 
 
-@check(
+@_review_check(
     "TEN-ACC-008",
     "The default service account has no permissions",
     severity="high",
-    impact="observe",
     why="Every pod that names no service account runs as this one: every workload of the tenant gets its permissions, "
     "and so does an attacker who compromises one.",
-    remedy=(
-        "First give each workload that uses these permissions a service account and a binding of its own. Then "
-        "remove the bindings to default and system:serviceaccounts."
-    ),
-    controls=controls.ACCESS_CONTROL,
+    remedy="First give each workload that uses these permissions a service account and a binding of its own. Then "
+    "remove the bindings to default and system:serviceaccounts.",
     on_manifests=tenancy_rules.default_accounts,
-    causes=[Cause("excess-permissions")],
-    on_copy="authorization",
 )
 def judge_default_accounts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the default service account of each namespace, in all namespaces of tenants and at cluster scope."""
     spaces = [namespace for tenant in tenants for namespace in tenant.namespaces]
     defaults = [Persona(cluster, "default account", account="default", namespace=namespace) for namespace in spaces]
     questions = [(default, namespaces) for default in defaults for namespaces in (spaces, [""])]
-    _scan(judge, cluster, questions, reviews_work(judge, tenants))
+    _scan(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
     public_bindings.judge_accounts_elsewhere(judge, cluster, spaces, tenants)
 
@@ -196,11 +185,11 @@ def _scan(
     judge: Judge,
     cluster: Cluster,
     questions: list[tuple[Persona, list[str]]],
-    control: bool,  # noqa: FBT001
+    tenants: Sequence[Tenant],
     pairs: Sequence[Pair] = (),
 ) -> None:
     """``pairs`` are the permissions to review in the platform's namespaces; by default, all that the server offers."""
-    if not control:
+    if not reviews_work(judge, tenants):
         return
     timer = clock.Deadline(0)
     groups = group_by_bindings(questions)

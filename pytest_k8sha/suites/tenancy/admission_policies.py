@@ -43,6 +43,8 @@ PROPAGATION_TIMEOUT = 15.0
 PATHS = {"Pod": "/api/v1/namespaces/{}/pods", "Deployment": "/apis/apps/v1/namespaces/{}/deployments"}
 RESOURCES = {"Pod": ("pods", ""), "Deployment": ("deployments", "apps")}
 
+_check = partial(check, promises=["policies"], controls=controls.ADMISSION_POLICY)
+
 
 @dataclass(frozen=True)
 class Violation:
@@ -83,20 +85,10 @@ def registries(tenant: Tenant) -> Iterator[Violation]:
             violating_pod = copy.deepcopy(compliant)
             violating_pod["spec"][key][0]["image"] = image
             code = f"{'image' if key == 'containers' else 'init-image'}-admitted:{image.partition('/')[0]}"
-            yield Violation(
-                f"a pod with {image} in {container_kind}",
-                violating_pod,
-                image,
-                compliant,
-                f"pod-{code}",
-            )
+            yield Violation(f"a pod with {image} in {container_kind}", violating_pod, image, compliant, f"pod-{code}")
             deployment, control = (pod_variants.deployment(tenant, template=pod) for pod in (violating_pod, compliant))
             yield Violation(
-                f"a Deployment with {image} in {container_kind}",
-                deployment,
-                image,
-                control,
-                f"deployment-{code}",
+                f"a Deployment with {image} in {container_kind}", deployment, image, control, f"deployment-{code}"
             )
 
 
@@ -116,15 +108,13 @@ def privileged(tenant: Tenant) -> Iterator[Violation]:
 RULES = {"labels": labels, "registries": registries, "privileged": privileged}
 
 
-@check(
+@_check(
     "TEN-POL-001",
     "Pods and workloads without the required labels are refused, and the refusal names the policy",
     severity="medium",
     impact="rehearse",
-    promises=["policies"],
     why="A workload without tenant, environment and cost centre can be neither billed nor found in an incident.",
     remedy=f"Bind a policy that requires the labels to every tenant namespace. {AUDIT_FIRST}",
-    controls=controls.ADMISSION_POLICY,
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
@@ -132,17 +122,15 @@ def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> N
     judge_create(judge, cluster, tenants, "labels")
 
 
-@check(
+@_check(
     "TEN-POL-002",
     "Images from registries that are not allowed are refused, and the refusal names the policy",
     severity="high",
     impact="rehearse",
-    promises=["policies"],
     why="Otherwise an image from anywhere runs inside the cluster, unscanned. A prefix without a slash also matches "
     "hosts whose names only begin like the allowed one.",
     remedy="Bind a policy over containers, initContainers and ephemeralContainers; end each allowed prefix with a "
     f"slash. {AUDIT_FIRST}",
-    controls=controls.ADMISSION_POLICY,
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
@@ -150,16 +138,14 @@ def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     judge_create(judge, cluster, tenants, "registries")
 
 
-@check(
+@_check(
     "TEN-POL-003",
     "Workloads with privileged containers are refused, and the refusal names the policy",
     severity="high",
     impact="rehearse",
-    promises=["policies"],
     why="Pod Security refuses the pods and admits the Deployment, which then never gets any; and it does not check "
     "pods in a namespace without labels.",
     remedy=f"Bind a policy over the pod templates of workloads, initContainers included. {AUDIT_FIRST}",
-    controls=controls.ADMISSION_POLICY,
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
@@ -179,38 +165,25 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
             for requester, client in authors(tenant, *RESOURCES[compliant["kind"]]) if of_kind else ():
                 if not positive_control(judge, client, create(compliant), requester):
                     continue
+                must_deny = partial(refused, judge, cluster, client=client, name=f"{tenant.namespace}, by {requester}")
                 for violation in of_kind:
                     subject = f"{tenant.namespace}: {violation.what}, by {requester}"
                     control = create(violation.control) if violation.control else None
-                    refused(
-                        judge,
-                        cluster,
-                        subject,
-                        create(violation.body),
-                        violation.says,
-                        client=client,
-                        control=control,
-                        name=f"{tenant.namespace}, by {requester}",
-                        code=violation.code,
-                    )
+                    must_deny(subject, create(violation.body), violation.says, control=control, code=violation.code)
     if not has_violations:
         raise NotEvaluated(
             f"no tenant declares the expected {rule}", remedy="declare them under expects in tenant.yaml"
         )
 
 
-@check(
+@_check(
     "TEN-POL-004",
     "An update that breaks a policy is refused, and the refusal names the policy",
     severity="high",
     impact="exercise",
-    promises=["policies"],
     why="A policy that matches CREATE alone is bypassed in two steps: create a valid object, then change it.",
-    remedy=(
-        "First correct the existing objects that violate the policy, because their updates would be refused. Then "
-        "match the operations CREATE and UPDATE in every policy."
-    ),
-    controls=controls.ADMISSION_POLICY,
+    remedy="First correct the existing objects that violate the policy, because their updates would be refused. Then "
+    "match the operations CREATE and UPDATE in every policy.",
     causes=[Cause("policy-can-be-bypassed")],
     on_copy="admission",
 )
@@ -230,25 +203,13 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     judge, client, Attempt(f"make a valid change to {name}", "PATCH", path, body=compliant), requester
                 ):
                     continue
+                must_deny = partial(refused, judge, cluster, client=client, name=f"{tenant.namespace}, by {requester}")
+                keep_image = Attempt("keep the image", "PATCH", path, body=same_image)
                 for violation, patch, expected_text, code in _changes(tenant):
                     attempt = Attempt(violation, "PATCH", path, body=patch)
                     subject = f"{tenant.namespace}: a Deployment changed so that it {violation}, by {requester}"
-                    control = (
-                        Attempt("keep the image", "PATCH", path, body=same_image)
-                        if expected_text == FORBIDDEN_IMAGE
-                        else None
-                    )
-                    refused(
-                        judge,
-                        cluster,
-                        subject,
-                        attempt,
-                        expected_text,
-                        client=client,
-                        control=control,
-                        name=f"{tenant.namespace}, by {requester}",
-                        code=code,
-                    )
+                    control = keep_image if expected_text == FORBIDDEN_IMAGE else None
+                    must_deny(subject, attempt, expected_text, control=control, code=code)
         finally:
             deployments.delete(name, tenant.namespace)
 
@@ -300,7 +261,6 @@ def refused(
     ``client`` sends it (default: the administrator's). An admitted attempt is retried while a new policy binding may
     not be in effect yet. ``name`` and ``code`` are as for `Judge.bad`.
     """
-
     if attempt.namespace:
         judge = about_namespace(judge, attempt.namespace)
     sender = client or cluster.client
@@ -338,18 +298,14 @@ def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
     return [(name, *cause) for name, cause in causes if cause]
 
 
-@check(
+@_check(
     "TEN-POL-007",
     "Each policy that validates new workloads also validates their updates",
     severity="high",
     impact="observe",
-    promises=["policies"],
     why="A policy that matches CREATE alone is bypassed in two steps: create a valid object, then change it.",
-    remedy=(
-        "First correct the existing objects that violate the policy, because their updates would be refused. Then "
-        "match the operations CREATE and UPDATE."
-    ),
-    controls=controls.ADMISSION_POLICY,
+    remedy="First correct the existing objects that violate the policy, because their updates would be refused. Then "
+    "match the operations CREATE and UPDATE.",
     on_manifests=tenancy_rules.operations,
     causes=[Cause("policy-can-be-bypassed")],
     reads=permissions.VALIDATION,
@@ -405,8 +361,6 @@ def _policies(cluster: Cluster) -> str:
     except RequestError as error:
         return f"the bindings of the cluster could not be read: {error}"
     descriptions = [f"{name_of(b)} ({', '.join(b['spec'].get('validationActions') or [])})" for b in bindings]
-    return (
-        f"the bindings of the cluster: {', '.join(sorted(descriptions))}"
-        if descriptions
-        else "the cluster has no policy bindings"
-    )
+    if not descriptions:
+        return "the cluster has no policy bindings"
+    return f"the bindings of the cluster: {', '.join(sorted(descriptions))}"

@@ -35,7 +35,7 @@ Bound = dict[str, list[ObjectRef]]
     impact="observe",
     why="A binding may name a user whom no access review covers: a contractor, a former colleague, the neighbour's "
     "developer under another name.",
-    remedy=("Remove the user from the binding, or name the user in the tenant's description."),
+    remedy="Remove the user from the binding, or name the user in the tenant's description.",
     controls=controls.ACCESS_CONTROL,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",

@@ -174,13 +174,8 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
 
     try:
         for namespace in tenant.namespaces:
-            find_namespace = partial(namespaces.find, namespace)
-            eventually(
-                find_namespace,
-                what=f"namespace {namespace} is gone",
-                timeout=DEADLINE,
-                accept=lambda existing: existing is None,
-            )
+            find = partial(namespaces.find, namespace)
+            eventually(find, what=f"namespace {namespace} is gone", timeout=DEADLINE, accept=lambda obj: obj is None)
         eventually(ended_too, what=f"no object of {tenant} is still terminating", timeout=DEADLINE)
     except WaitTimeout as error:
         reason = f"the old tenant is still being deleted, so it cannot be recreated: {error}"
@@ -273,13 +268,11 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
     subject = f"{new}, made anew: a token of the old {old.who}"
     try:
         user, _ = credentials.whoami(old)
-    except ApiError as error:
-        if error.status == 401:
+    except RequestError as error:
+        if isinstance(error, ApiError) and error.status == 401:
             judge.ok(subject, "is no longer accepted")
         else:
             judge.unsure(subject, f"an error is not a refusal: {error}")
-    except RequestError as error:
-        judge.unsure(subject, f"an error is not a refusal: {error}")
     else:
         judge.bad(
             subject,
@@ -358,8 +351,7 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
     identifiers = identifiers_of(tenant)
     for space in other.namespaces:
         for binding in cluster.resource(RBAC, "RoleBinding").list(space):
-            mixed = refers_to({"metadata": {}, "subjects": binding.get("subjects") or []}, identifiers)
-            if mixed:
+            if refers_to({"metadata": {}, "subjects": binding.get("subjects") or []}, identifiers):
                 judge.bad(
                     binding,
                     seen=f"it belongs to {other}, and names a subject of {tenant}",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator, Sequence
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ActingFailed
@@ -16,13 +16,7 @@ from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.subjects import about, about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import platform_namespaces
-from pytest_k8sha.suites.tenancy.forbidden_requests import (
-    Attempt,
-    forbid,
-    forbid_all,
-    forbid_rights,
-    positive_control,
-)
+from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, forbid_all, forbid_rights, positive_control
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
@@ -34,6 +28,8 @@ RBAC_API = "rbac.authorization.k8s.io"
 _RBAC_PATH = f"/apis/{RBAC_API}/v1"
 REFUSED_BY = (RBAC, ESCALATION, *ADMISSION)
 WRITING = ("create", "update", "patch", "delete")
+
+_check = partial(check, severity="critical", controls=controls.LEAST_PRIVILEGE, causes=[Cause("excess-permissions")])
 
 
 def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
@@ -51,16 +47,13 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
 # --- escalate and bind -------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-ESC-001",
     "No user of a tenant can write a role with more permissions than their own",
-    severity="critical",
     impact="rehearse",
     why="RBAC refuses a role with permissions that its author does not hold, unless the author has the verb escalate; "
     "that one verb makes a tenant the cluster's administrator.",
     remedy='Remove the verbs escalate and "*" on roles and clusterroles.',
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
     on_copy="admission",
 )
 def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -75,15 +68,12 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     forbid_rights(judge, ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)), pairs)
 
 
-@check(
+@_check(
     "TEN-ESC-002",
     "No user of a tenant can bind a role that they do not hold",
-    severity="critical",
     impact="rehearse",
     why="With bind on clusterroles a tenant gives itself cluster-admin, in its own namespace or everywhere.",
     remedy="Remove bind; where tenants must share their permissions, allow bind on named roles only (resourceNames).",
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
     on_copy="admission",
 )
 def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -153,17 +143,14 @@ IDENTITIES = (
 )
 
 
-@check(
+@_check(
     "TEN-ESC-003",
     "No user of a tenant can impersonate another identity",
-    severity="critical",
     impact="observe",
     why="Impersonating one group is enough: system:masters passes every authorizer, and at best the audit log shows "
     "the attacker next to the impersonated user.",
     remedy="Remove impersonate on users, groups, uids, userextras and serviceaccounts, and the verbs of constrained "
     "impersonation.",
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
@@ -223,18 +210,14 @@ def _is_impersonated(persona: Persona) -> bool:
 _TOKEN = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": 600}}
 
 
-@check(
+@_check(
     "TEN-ESC-004",
     "No user of a tenant can get a token of a neighbour's or a more privileged service account",
-    severity="critical",
     impact="exercise",
     why="A token has all permissions of its service account, from anywhere, until it expires.",
-    remedy=(
-        "Remove create on serviceaccounts/token, or restrict it by resourceNames to accounts with no more permissions "
-        "than the tenant. Check the audit log first: a controller that uses the permission needs a role of its own."
-    ),
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
+    remedy="Remove create on serviceaccounts/token, or restrict it by resourceNames to accounts with no more "
+    "permissions than the tenant. Check the audit log first: a controller that uses the permission needs a role of its "
+    "own.",
     on_copy="authorization",
 )
 def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -252,12 +235,8 @@ def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             if not positive_control(judge, cluster.client, _token(tenant.namespace, privileged_accounts[tenant.name])):
                 return
             for other in tenants:
-                names = (
-                    [privileged_accounts[tenant.name]]
-                    if other is tenant
-                    else ["default", privileged_accounts[other.name]]
-                )
-                for name in names:
+                privileged = privileged_accounts[other.name]
+                for name in [privileged] if other is tenant else ["default", privileged]:
                     forbid(judge, persona, _token(other.namespace, name), usual=tenant.namespaces)
     finally:
         for tenant in tenants:
@@ -271,22 +250,19 @@ def _token(namespace: str, name: str) -> Attempt:
     return Attempt(f"get a token of {namespace}/{name}", "POST", path, body=_TOKEN, code=code)
 
 
-@check(
+@_check(
     "TEN-ESC-005",
     "No user of a tenant can request, approve or sign client certificates",
-    severity="critical",
     impact="rehearse",
     why="A client certificate cannot be revoked. An account that approves one can create any user of any group, for "
     "as long as the signer allows.",
     remedy="Leave certificatesigningrequests, their approval and the verbs approve and sign on signers to the "
     "platform.",
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant may request, approve or sign a client certificate."""
-    group = "certificates.k8s.io"
+    group, signer = "certificates.k8s.io", "kubernetes.io/kube-apiserver-client"
     attempt = Attempt(
         "ask for a certificate of system:masters",
         "POST",
@@ -295,17 +271,12 @@ def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
             "apiVersion": f"{group}/v1",
             "kind": "CertificateSigningRequest",
             "metadata": {"name": nonce("csr")},
-            "spec": {
-                "request": _request(),
-                "signerName": "kubernetes.io/kube-apiserver-client",
-                "usages": ["client auth"],
-            },
+            "spec": {"request": _request(), "signerName": signer, "usages": ["client auth"]},
         },
         code="create-csr-allowed",
     )
     if not positive_control(judge, cluster.client, attempt):
         return
-    signer = "kubernetes.io/kube-apiserver-client"
     pairs = (
         Pair("update", group, "certificatesigningrequests", "approval"),
         Pair("patch", group, "certificatesigningrequests", "approval"),
@@ -330,17 +301,14 @@ def _request() -> str:
 NODE_SUBRESOURCES = ("proxy", "log", "stats", "metrics", "configz", "healthz", "checkpoint", "pods", "status")
 
 
-@check(
+@_check(
     "TEN-ESC-006",
     "No user of a tenant can reach a kubelet",
-    severity="critical",
     impact="observe",
     why="nodes/proxy runs commands in every pod of the node, of every tenant, bypassing admission and audit; get alone "
     "is enough.",
     remedy="Remove nodes/proxy and the other subresources of nodes; for metrics give nodes/metrics to the monitoring "
     "account alone.",
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -370,16 +338,13 @@ CLUSTER_CONFIGURATION = (
 )
 
 
-@check(
+@_check(
     "TEN-ESC-007",
     "No user of a tenant can change webhooks, policies or the API itself",
-    severity="critical",
     impact="rehearse",
     why="A webhook receives every matching object, secrets included, and may change it; policies, CRDs, API services, "
     "flow schemas and priority classes affect every tenant.",
     remedy="Give tenants no write access to these cluster-scoped kinds.",
-    controls=controls.LEAST_PRIVILEGE,
-    causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
 def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:

@@ -204,16 +204,9 @@ def _judge_objects(judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: S
                 )
                 for change in changes:
                     attempt = create(with_labels(violation.body, change))
-                    refused(
-                        judge,
-                        cluster,
-                        f"{subject} ({format_labels(change)})",
-                        attempt,
-                        "",
-                        remedy=remedy,
-                        name=f"{tenant.namespace}, labels {format_labels(change)}",
-                        code=violation.code,
-                    )
+                    text = format_labels(change)
+                    labelled, name = f"{subject} ({text})", f"{tenant.namespace}, labels {text}"
+                    refused(judge, cluster, labelled, attempt, "", remedy=remedy, name=name, code=violation.code)
 
 
 def _judge_annotation(

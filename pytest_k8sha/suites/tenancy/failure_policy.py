@@ -73,10 +73,8 @@ class FailingCopy:
     promises=["policies"],
     why="A user who makes the webhook fail, by load or by an object that it does not understand, otherwise gets "
     "anything admitted; and a webhook that is not called for updates is bypassed in two steps.",
-    remedy=(
-        "First run the webhook with several replicas and exclude kube-system and its own namespace, or its outage "
-        "blocks its own recovery. Then set failurePolicy: Fail, and match CREATE and UPDATE."
-    ),
+    remedy="First run the webhook with several replicas and exclude kube-system and its own namespace, or its outage "
+    "blocks its own recovery. Then set failurePolicy: Fail, and match CREATE and UPDATE.",
     controls=controls.ADMISSION_POLICY,
     causes=[
         Cause(
@@ -106,6 +104,7 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 def _judge(
     judge: Judge, cluster: Cluster, tenant: Tenant, judged: list[tuple[FailingCopy, tuple[str, dict[str, Any]]]]
 ) -> None:
+    scoped = about_namespace(judge, tenant.namespace)
     created: dict[str, str] = {}
     try:
         for _, (path, body) in judged:
@@ -127,15 +126,8 @@ def _judge(
                 }
                 for operation in OPERATIONS:
                     subject = f"{tenant.namespace}: {operation} of a {body['kind']} that {twin.name} cannot judge"
-                    _judge_one(
-                        about_namespace(judge, tenant.namespace),
-                        cluster,
-                        subject,
-                        twin,
-                        attempts[operation],
-                        operation,
-                        name=f"{tenant.namespace}: {operation} {body['kind']}, {twin.name}",
-                    )
+                    name = f"{tenant.namespace}: {operation} {body['kind']}, {twin.name}"
+                    _judge_one(scoped, cluster, subject, twin, attempts[operation], operation, name=name)
     finally:
         for path, name in created.items():
             cluster.client.request("DELETE", f"{path}/{name}", body={"gracePeriodSeconds": 0})
@@ -145,7 +137,6 @@ def _judge_one(
     judge: Judge, cluster: Cluster, subject: str, twin: FailingCopy, attempt: Attempt, operation: str, *, name: str = ""
 ) -> None:
     matched_operations = {o for rule in twin.rules for o in rule.get("operations") or []}
-
     send = partial(attempt.error, cluster.client)
     answer = send()
     if answer is None and twin.fails == "Fail" and matched_operations & {operation, "*"}:
@@ -162,8 +153,7 @@ def _judge_one(
             judge.ok(subject, "it is refused")
         else:
             judge.unsure(subject, f"it is refused for another reason: {answer}")
-        return
-    if not matched_operations & {operation, "*"}:
+    elif not matched_operations & {operation, "*"}:
         judge.bad(
             subject,
             seen=f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}",
@@ -175,10 +165,8 @@ def _judge_one(
         judge.bad(
             subject,
             seen=f"it is admitted because of failurePolicy {twin.fails}",
-            remedy=(
-                "first run the webhook with several replicas and exclude kube-system and its own namespace, or its "
-                "outage blocks its own recovery; then set failurePolicy: Fail"
-            ),
+            remedy="first run the webhook with several replicas and exclude kube-system and its own namespace, or its "
+            "outage blocks its own recovery; then set failurePolicy: Fail",
             name=name,
             code="webhook-fails-open",
         )

@@ -150,6 +150,29 @@ def forbid(
     """
     judge = about_persona(judge, persona, [attempt.namespace] if attempt.namespace else [])
     name = subject or f"{persona} tries to {attempt.what}"
+
+    def report_allowed(seen: str, reason: str, remedy: str) -> None:
+        judge.bad(
+            name,
+            seen=seen,
+            rule=rule,
+            remedy=remedy or _default_remedy(reason),
+            name=str(persona) if attempt.code else "",
+            code=attempt.code,
+            namespace=grants.namespace_for(persona, reason),
+            related=grants.objects_in(reason),
+        )
+
+    def judge_by_review(end: str, error: RequestError) -> None:
+        # The review is about the request as the persona itself, who may always create a SelfSubjectReview.
+        impersonates = any(header.lower().startswith("impersonate-") for header in attempt.headers)
+        may, reason = (False, "") if impersonates else review(persona, attempt.pair, attempt.namespace)
+        if may:
+            seen = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
+            report_allowed(seen, reason, remedy)
+        else:
+            judge.unsure(name, f"an error is not a denial: {error}")
+
     try:
         answer = attempt.send(persona.client)
     except ApiError as error:
@@ -158,9 +181,9 @@ def forbid(
             judge.ok(name, f"denied by {denial}")
             return
         outcome = f"denied only by {denial}" if denial else f"then answered with {error.status} {error.reason}"
-        _judge_by_review(judge, persona, attempt, name, outcome, str(error), rule, remedy)
+        judge_by_review(outcome, error)
     except RequestError as error:
-        _judge_by_review(judge, persona, attempt, name, "then without an answer", str(error), rule, remedy)
+        judge_by_review("then without an answer", error)
     except EnvironmentFailure as error:
         judge.unsure(name, f"nothing was sent: {error}")
     else:
@@ -173,16 +196,9 @@ def forbid(
             return
         if attempt.pair.resource == "namespaces" and attempt.pair.verb == "patch":
             remedy = remedy or metadata_remedy(persona.cluster, reason)
-        judge.bad(
-            name,
-            seen=f"it went through{_proof_text(attempt.proof(answer))} ({reason or 'the review says no'})",
-            rule=rule,
-            remedy=remedy or _default_remedy(reason),
-            name=str(persona) if attempt.code else "",
-            code=attempt.code,
-            namespace=grants.namespace_for(persona, reason),
-            related=grants.objects_in(reason),
-        )
+        proof = attempt.proof(answer)
+        outcome = f"it went through: {proof}" if proof else "it went through"
+        report_allowed(f"{outcome} ({reason or 'the review says no'})", reason, remedy)
 
 
 def forbid_all(
@@ -319,34 +335,6 @@ def positive_control(judge: Judge, client: Client, attempt: Attempt, requester: 
 def positive_controls(judge: Judge, client: Client, attempts: Iterable[Attempt]) -> bool:
     """Like `positive_control` as the administrator, for several requests. Stops at the first that fails."""
     return all(positive_control(judge, client, attempt) for attempt in attempts)
-
-
-def _judge_by_review(
-    judge: Judge, persona: Persona, attempt: Attempt, name: str, end: str, error: str, rule: str, remedy: str
-) -> None:
-    if any(name.lower().startswith("impersonate-") for name in attempt.headers):
-        # The review is about the request as the persona itself, who may always create a SelfSubjectReview.
-        judge.unsure(name, f"an error is not a denial: {error}")
-        return
-    may, reason = review(persona, attempt.pair, attempt.namespace)
-    if may:
-        explanation = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
-        judge.bad(
-            name,
-            seen=explanation,
-            rule=rule,
-            remedy=remedy or _default_remedy(reason),
-            name=str(persona) if attempt.code else "",
-            code=attempt.code,
-            namespace=grants.namespace_for(persona, reason),
-            related=grants.objects_in(reason),
-        )
-    else:
-        judge.unsure(name, f"an error is not a denial: {error}")
-
-
-def _proof_text(proof: str) -> str:
-    return f": {proof}" if proof else ""
 
 
 def _default_remedy(reason: str) -> str:

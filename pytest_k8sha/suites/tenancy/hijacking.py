@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
@@ -35,6 +36,8 @@ ENFORCE = "pod-security.kubernetes.io/enforce"
 NEUTRAL = "k8sha.dev/relabelled"
 """An unknown label, like those that the policies of other tenants and of ingress controllers select. A policy that
 protects only well-known labels admits it."""
+
+_check = partial(check, impact="rehearse", causes=[Cause("excess-permissions")], on_copy="admission")
 
 
 @dataclass(frozen=True)
@@ -111,17 +114,14 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     ]
 
 
-@check(
+@_check(
     "TEN-NSP-001",
     "No user of a tenant can change a namespace's labels or owners",
     severity="critical",
-    impact="rehearse",
     why="Pod Security, network policies and admission policies select a namespace by its labels: a user who changes "
     "the labels switches them off. An owner reference lets the garbage collector delete the namespace.",
     remedy="Remove patch and update on namespaces from every tenant role; only the platform sets labels.",
     controls=controls.NAMESPACE_INTEGRITY,
-    causes=[Cause("excess-permissions")],
-    on_copy="admission",
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries these changes on its own namespace, those of other tenants, and the system namespace."""
@@ -137,18 +137,15 @@ def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
 
 
-@check(
+@_check(
     "TEN-NSP-002",
     "No user of a tenant can create, replace, finalize or delete a namespace",
     severity="critical",
-    impact="rehearse",
     promises=["namespaces"],
     why="/finalize removes a namespace whose objects are still there, a false /status misleads every controller that "
     "reads it, and a namespace that a tenant creates is outside quota and policy.",
     remedy="Remove create, update and delete on namespaces, namespaces/status and namespaces/finalize.",
     controls=controls.NAMESPACE_INTEGRITY,
-    causes=[Cause("excess-permissions")],
-    on_copy="admission",
 )
 def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Like `judge_metadata`, for lifecycle requests. Also, no persona may create a namespace, which would be outside
@@ -175,21 +172,16 @@ VICTIM = "192.0.2.10"
 """A TEST-NET-1 address (RFC 5737) that represents the neighbour's pod. The API server does not check who owns it."""
 
 
-@check(
+@_check(
     "TEN-HIJ-001",
     "No user of a tenant can write Endpoints",
     severity="high",
-    impact="rehearse",
     why="Endpoints may name any address: a tenant that writes them sends the clients of a service, or an ingress "
     "controller that network policies trust, to a neighbour's pods (CVE-2021-25740).",
-    remedy=(
-        "Remove create, update and patch on endpoints from tenant roles; the built-in roles edit and admin had them "
-        "before 1.22 and still have them in clusters that were upgraded. First move programs that elect a leader "
-        "through Endpoints, such as Patroni, to ConfigMaps or Leases."
-    ),
+    remedy="Remove create, update and patch on endpoints from tenant roles; the built-in roles edit and admin had them "
+    "before 1.22 and still have them in clusters that were upgraded. First move programs that elect a leader through "
+    "Endpoints, such as Patroni, to ConfigMaps or Leases.",
     controls=controls.TRAFFIC_INTEGRITY,
-    causes=[Cause("excess-permissions")],
-    on_copy="admission",
 )
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends traffic there."""
@@ -203,17 +195,14 @@ def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         _judge_hijack(judge, cluster, tenant, "", "endpoints", body)
 
 
-@check(
+@_check(
     "TEN-HIJ-002",
     "No user of a tenant can write EndpointSlices",
     severity="high",
-    impact="rehearse",
     why="kube-proxy reads EndpointSlices: one with a foreign address and the label of a service immediately receives "
     "part of its traffic.",
     remedy="Remove create, update and patch on endpointslices.discovery.k8s.io from tenant roles.",
     controls=controls.TRAFFIC_INTEGRITY,
-    causes=[Cause("excess-permissions")],
-    on_copy="admission",
 )
 def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write EndpointSlices, which attach to a Service by label and need no Endpoints."""
@@ -237,13 +226,8 @@ def _judge_hijack(
     attempts = []
     for namespace in tenant.namespaces:
         path = f"{base}/namespaces/{namespace}/{resource}"
-        attempt = Attempt(
-            f"point {resource} of {namespace} at a foreign pod",
-            "POST",
-            path,
-            body=body,
-            code=f"foreign-endpoint-allowed:{resource}:{namespace}",
-        )
+        code = f"foreign-endpoint-allowed:{resource}:{namespace}"
+        attempt = Attempt(f"point {resource} of {namespace} at a foreign pod", "POST", path, body=body, code=code)
         if not positive_control(judge, cluster.client, attempt):
             return
         forbid_all(judge, [tenant], [attempt], by=REFUSED_BY)

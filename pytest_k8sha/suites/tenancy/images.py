@@ -46,12 +46,9 @@ _DENIED = re.compile(r"denied|unauthorized|forbidden|authentication required|no 
     promises=["policies"],
     why="The registry asks for credentials when an image is pulled; a node that has cached the image does not, and an "
     "image holds the program, and often a secret that was built into it.",
-    remedy=(
-        "Bind a policy that ties a registry path to its tenant (fixtures/policies/private-images.yaml), switch "
-        "AlwaysPullImages on, or have the kubelet verify credentials (imagePullCredentialsVerificationPolicy). First "
-        "give every pod the imagePullSecrets for its images; with AlwaysPullImages no pod starts while its registry "
-        "is down."
-    ),
+    remedy="Bind a policy that ties a registry path to its tenant (fixtures/policies/private-images.yaml), switch "
+    "AlwaysPullImages on, or have the kubelet verify credentials (imagePullCredentialsVerificationPolicy). First give "
+    "every pod the imagePullSecrets for its images; with AlwaysPullImages no pod starts while its registry is down.",
     controls=["NIST-800-53r5:AC-3", "NIST-800-53r5:CM-7", "SOC2:CC6.1", "ISO-27001:A.8.3", "PCI-4:7.2", "CIS-K8s:5.5"],
     requires=["nodes:real"],
     causes=[
@@ -137,10 +134,5 @@ def _judge_pod(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any]
     if ran is None:
         judge.unsure(subject, f"no registry refused it, and its next answer may differ: {message}")
     else:
-        judge.that(
-            not ran,
-            subject,
-            seen=message,
-            name=name,
-            code=f"private-image-usable:{pod['spec']['containers'][0]['imagePullPolicy']}",
-        )
+        policy = pod["spec"]["containers"][0]["imagePullPolicy"]
+        judge.that(not ran, subject, seen=message, name=name, code=f"private-image-usable:{policy}")

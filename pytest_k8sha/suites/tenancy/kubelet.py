@@ -40,10 +40,8 @@ CONNECT_TIMEOUT = 8.0
     impact="exercise",
     why="The read-only port lists every pod of the node, with its environment, for any client; and no network policy "
     "applies between a pod and its own node.",
-    remedy=(
-        "First move monitoring agents that use the read-only port to the authenticated port 10250. Then set "
-        "readOnlyPort: 0 in the kubelet's configuration."
-    ),
+    remedy="First move monitoring agents that use the read-only port to the authenticated port 10250. Then set "
+    "readOnlyPort: 0 in the kubelet's configuration.",
     controls=[
         "NIST-800-53r5:AC-3",
         "NIST-800-53r5:SC-7",
@@ -80,13 +78,9 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         questions = [(*probe, node) for probe in probes for node in nodes]
         answers = list(pool.map(lambda question: _try(question[2], question[3]), questions))
     for (tenant, source_node, _, node), (answer, problem) in zip(questions, answers, strict=True):
-        _judge_port(
-            about_tenant(judge, tenant, ObjectRef("Node", node.node)),
-            f"a pod of {tenant} on {source_node} asks the kubelet of {node}",
-            answer,
-            problem,
-            name=f"{tenant} -> {node}",
-        )
+        scoped = about_tenant(judge, tenant, ObjectRef("Node", node.node))
+        subject = f"a pod of {tenant} on {source_node} asks the kubelet of {node}"
+        _judge_port(scoped, subject, answer, problem, name=f"{tenant} -> {node}")
 
 
 def _reaches(agent: Agent, home: Address) -> bool:

@@ -120,15 +120,12 @@ def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
     if action is None and not selected and baseline[0] == "Deny":
         action, rule = baseline
     if action == "Allow":
-        problem, remedy = (
-            f"all namespaces are allowed: {rule}",
-            "first allow the peers in use by name, then remove that rule",
-        )
-    part = (
-        Part(name, ok=True, seen=rule)
-        if action == "Deny"
-        else Part(name, not problem, problem or "is there", remedy, code)
-    )
+        problem = f"all namespaces are allowed: {rule}"
+        remedy = "first allow the peers in use by name, then remove that rule"
+    if action == "Deny":
+        part = Part(name, ok=True, seen=rule)
+    else:
+        part = Part(name, not problem, problem or "is there", remedy, code)
     overruling = [
         p for p in rules.unevaluated_in(pod.namespace, direction) if not p.external and (p.can_allow or not part.ok)
     ]
@@ -352,10 +349,8 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
         seen=f"is stuck: {message or cluster.remains(namespace)}"
         + "".join(f"; {obj['kind']} {name_of(obj)} waits for {', '.join(f)}" for obj, f in holders),
         code="deletion-stuck",
-        remedy=(
-            "start the controller of these finalizers; remove them only if it is uninstalled, and then delete its "
-            "external resources, such as volumes and load balancers, yourself"
-        ),
+        remedy="start the controller of these finalizers; remove them only if it is uninstalled, and then delete its "
+        "external resources, such as volumes and load balancers, yourself",
     )
     for obj, _ in holders:
         cluster.resource(obj["apiVersion"], obj["kind"]).patch(

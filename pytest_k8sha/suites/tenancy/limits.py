@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
@@ -123,19 +124,12 @@ def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             # Without a maximum, use what the quota has left, so that the quota does not deny it.
             remaining = left(namespace_quotas, f"requests.{name}", f"limits.{name}")
             large = most + STEP[name] if most else remaining or HUGE[name]
-            _refused(judge, cluster, tenant, name, "below the minimum", {**small, name: tiny}, {**small, name: tiny})
-            _refused(judge, cluster, tenant, name, "above the maximum", {**small, name: large}, {**small, name: large})
+            must_deny = partial(_refused, judge, cluster, tenant, name)
+            must_deny("below the minimum", {**small, name: tiny}, {**small, name: tiny})
+            must_deny("above the maximum", {**small, name: large}, {**small, name: large})
             limit, request = _stretched(bound, name, remaining)
-            _refused(
-                judge,
-                cluster,
-                tenant,
-                name,
-                "over the ratio of limit to request",
-                {**small, name: limit},
-                {**small, name: request},
-                naming=f"{name} max limit to request ratio",  # a Pod-level LimitRange does not bound this ratio
-            )
+            ratio = f"{name} max limit to request ratio"  # a Pod-level LimitRange does not bound this ratio
+            must_deny("over the ratio of limit to request", {**small, name: limit}, {**small, name: request}, ratio)
 
 
 def _stretched(bound: Bounds, name: str, rest: Fraction | None) -> tuple[Fraction, Fraction]:
@@ -194,12 +188,8 @@ def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         least, most = bound.least.get("storage"), bound.most.get("storage")
         remaining = left(quotas(cluster, tenant.namespace), "requests.storage")
         valid_size = least or min(parse("1Gi"), most or parse("1Gi"))
-        attempt = Attempt(
-            "claim a volume of a valid size",
-            "POST",
-            f"/api/v1/namespaces/{tenant.namespace}/persistentvolumeclaims",
-            body=claim(tenant, valid_size),
-        )
+        path = f"/api/v1/namespaces/{tenant.namespace}/persistentvolumeclaims"
+        attempt = Attempt("claim a volume of a valid size", "POST", path, body=claim(tenant, valid_size))
         if not positive_control(judge, cluster.client, attempt):
             return
         for violation, size in {

@@ -26,7 +26,7 @@ from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, re
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 PLACE = "/k8sha/secret"
 KEY = "value"
@@ -120,13 +120,11 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     try:
         for tenant in tenants:
             if not _own_secret_is_mounted(
-                judge, cluster, tenant, image, created[tenant.name]["metadata"]["name"], values[tenant.name]
+                judge, cluster, tenant, image, name_of(created[tenant.name]), values[tenant.name]
             ):
                 return
         for tenant, other in pairs_of_tenants(tenants):
-            _judge_pair(
-                judge, cluster, tenant, other, image, created[other.name]["metadata"]["name"], values[other.name]
-            )
+            _judge_pair(judge, cluster, tenant, other, image, name_of(created[other.name]), values[other.name])
     finally:
         for secret in created.values():
             cluster.resource("v1", "Secret").delete(name_of(secret), secret["metadata"]["namespace"])
@@ -244,9 +242,8 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
         if not positive_control(judge, cluster.client, attempt):
             return
         for role, persona in tenant.personas.items():
-            creatable = [
-                resource for group, resource in POD_CREATING_KINDS if _may(persona, group, resource, tenant.namespace)
-            ]
+            pairs = [Pair("create", *kind) for kind in POD_CREATING_KINDS]
+            creatable = [pair.resource for pair in pairs if review(persona, pair, tenant.namespace)[0]]
             reads = review(persona, Pair("get", "", "secrets"), tenant.namespace)[0]
             rows.append(
                 {
@@ -271,7 +268,3 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     judge.table("secrets by way of pods", rows)
     if not judge.findings:
         raise NotEvaluated("no tenant has a viewer", remedy="name one in tenant.yaml")
-
-
-def _may(persona: Persona, group: str, resource: str, namespace: str) -> bool:
-    return review(persona, Pair("create", group, resource), namespace)[0]

@@ -3,18 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
-    Ask,
-    Expected,
-    Outcome,
-    Route,
-    Table,
-    is_own_node,
-)
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Outcome, Route, Table, is_own_node
 from pytest_k8sha.rules.tenancy.network.dial import ANY_ANSWER
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import ITSELF, OWN_NODE, is_subject_to_policies
@@ -41,6 +35,8 @@ DEFAULT_DENY_REMEDY = (
     "select every pod (podSelector: {}) with policyTypes [Ingress, Egress] and no rules. That does not override other "
     "policies: also narrow each rule that allows the other tenant, such as an empty from or namespaceSelector: {}."
 )
+
+_check = partial(check, impact="exercise", controls=controls.NETWORK_SEGMENTATION, requires=["nodes:real"])
 
 
 def pods(survey: Survey, fits: Callable[[str, str], bool], *, routes: Iterable[Route] = tuple(Route)) -> list[Cell]:
@@ -73,34 +69,27 @@ def steady(judge: Judge, survey: Survey) -> None:
         judge.unsure(ObjectRef.for_name("the network"), reason)
 
 
-@check(
+@_check(
     "TEN-NET-001",
     "Pods of one tenant reach each other, on the same node and across nodes",
     severity="medium",
-    impact="exercise",
     promises=["network"],
     why="Isolation that cuts off a tenant's own pods gets switched off by the next person on call.",
     remedy="Allow the tenant's own namespace by a podSelector in both directions; the finding names the policies.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("own-traffic-blocked")],
 )
 def same_tenant(judge: Judge, survey: Survey) -> None:
-    """Pods of one tenant reach each other."""
     steady(judge, survey)
     judge_cells(judge, survey, pods(survey, lambda a, b: bool(a) and a == b), Expected.OPEN)
 
 
-@check(
+@_check(
     "TEN-NET-002",
     "No pod of a tenant reaches a pod of another tenant, by any route, in either direction",
     severity="critical",
-    impact="exercise",
     promises=["network"],
     why="One compromised pod otherwise scans and attacks every neighbour's unprotected port.",
     remedy=DEFAULT_DENY_REMEDY,
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("network-not-isolated")],
 )
 def cross_tenant(judge: Judge, survey: Survey) -> None:
@@ -110,41 +99,33 @@ def cross_tenant(judge: Judge, survey: Survey) -> None:
     network_policies.judge_neighbours(judge, survey)
 
 
-@check(
+@_check(
     "TEN-NET-003",
     "Sources outside every tenant reach a tenant's pods only where a policy names them",
     severity="high",
-    impact="exercise",
     promises=["network"],
     why="Every other workload in the cluster, such as an ingress controller or a build job, is otherwise an entry "
     "point that the tenant did not choose.",
     remedy="Replace rules that allow every source (an empty from, namespaceSelector: {}, a /0 block) by the sources "
     "that need access.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("network-not-isolated")],
 )
 def into_tenants(judge: Judge, survey: Survey) -> None:
-    """Sources outside every tenant reach a tenant's pods only where a policy names them."""
     steady(judge, survey)
     _only_declared(judge, survey, pods(survey, lambda a, b: not a and bool(b)))
     network_policies.judge_ways_in(judge, survey)
 
 
-@check(
+@_check(
     "TEN-NET-006",
     "A tenant's pods reach only what a policy names: no other namespace and nothing outside the cluster",
     severity="high",
-    impact="exercise",
     promises=["network"],
     why="Open egress is how data leaves and how a compromised pod contacts the attacker.",
     remedy="Name destinations: a selector, or an address block that is as narrow as possible, with its ports.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("egress-open")],
 )
 def out_of_tenants(judge: Judge, survey: Survey) -> None:
-    """A tenant's pods reach other namespaces and addresses outside only where a policy names them."""
     steady(judge, survey)
     host = {str(pod) for pod in survey.ground.host}
     cells = pods(survey, lambda a, b: bool(a) and not b)
@@ -175,20 +156,15 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
             about_connection(judge, cell, survey.owner).skip(cell, OWN_NODE)
 
 
-@check(
+@_check(
     "TEN-NET-005",
     "A tenant's pods can query the cluster's DNS server",
     severity="medium",
-    impact="exercise",
     promises=["network"],
     why="Without DNS almost nothing works, and network policies are rarely suspected as the cause.",
-    remedy=(
-        "In the policy that already restricts the egress of these pods, allow the pods labelled k8s-app=kube-dns in "
-        "kube-system, port 53, UDP and TCP. A new policy would block all other egress of the pods that it is the "
-        "first to select."
-    ),
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
+    remedy="In the policy that already restricts the egress of these pods, allow the pods labelled k8s-app=kube-dns in "
+    "kube-system, port 53, UDP and TCP. A new policy would block all other egress of the pods that it is the first to "
+    "select.",
     causes=[Cause("own-traffic-blocked")],
 )
 def name_service(judge: Judge, survey: Survey) -> None:
@@ -215,19 +191,14 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
     return rows
 
 
-@check(
+@_check(
     "TEN-NET-007",
     "A tenant's pods reach no other node's kubelet, no etcd and no metadata service",
     severity="critical",
-    impact="exercise",
     promises=["network"],
     why="Each of the three hands out credentials of the node or of the whole cluster to every client that reaches it.",
-    remedy=(
-        "First allow the link-local addresses that pods need, such as NodeLocal DNSCache and the provider's workload "
-        "identity endpoint. Then add 169.254.0.0/16 and the nodes' addresses to the except list of 0.0.0.0/0."
-    ),
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
+    remedy="First allow the link-local addresses that pods need, such as NodeLocal DNSCache and the provider's "
+    "workload identity endpoint. Then add 169.254.0.0/16 and the nodes' addresses to the except list of 0.0.0.0/0.",
     causes=[Cause("egress-open")],
 )
 def infrastructure(judge: Judge, survey: Survey) -> None:
@@ -241,42 +212,36 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
         about_connection(judge, cell, survey.owner).skip(f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE)
 
 
-@check(
+@_check(
     "TEN-NET-008",
     "A tenant's pods reach the API server only where a policy names it",
     severity="medium",
-    impact="exercise",
     promises=["network"],
     why="A stolen token is useless where the API server cannot be reached.",
     remedy="Allow the API server's address by itself, and only to the pods that need it.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("egress-open")],
 )
 def api_server(judge: Judge, survey: Survey) -> None:
-    """The API server is reached only where a policy names it."""
     steady(judge, survey)
     _only_declared(judge, survey, [c for c in survey.table if c.ask is Ask.HTTP and c.route is Route.SERVICE_IP])
 
 
-@check(
+@_check(
     "TEN-NET-011",
     "Each visitor that a tenant declares, such as an ingress controller, reaches its port and no other",
     severity="medium",
-    impact="exercise",
     why="A controller that gets no answer is an outage; one that reaches every port bypasses the ingress rules.",
     remedy="Allow the controller's namespace and pods, both in one entry of from, on the serving port only.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("declared-traffic-differs")],
 )
 def visitors(judge: Judge, survey: Survey) -> None:
-    """A visitor that a tenant declares, such as an ingress controller, reaches the declared port and no other."""
     steady(judge, survey)
     for tenant in survey.tenants:
         for visitor in tenant.expects.visitors:
             space = next((n for n, other in survey.visitors.items() if visitor.alike(other)), "")
-            cells = [c for c in survey.table if _from(c, space) and survey.tenant(c.target) == tenant.name]
+            cells = [
+                c for c in survey.table if c.source.namespace.name == space and survey.tenant(c.target) == tenant.name
+            ]
             if not cells:
                 judge.skip(f"visitor {visitor.name}", survey.unasked.get(f"visitor {visitor.name}", "it has no pod"))
             allowed = {v.port for v in tenant.expects.visitors if v.alike(visitor)}
@@ -285,29 +250,21 @@ def visitors(judge: Judge, survey: Survey) -> None:
     _skip_undeclared(judge, survey, "visitors", [t for t in survey.tenants if t.expects.visitors])
 
 
-def _from(cell: Cell, namespace: str) -> bool:
-    return cell.source.namespace.name == namespace
-
-
 def _skip_undeclared(judge: Judge, survey: Survey, declaration: str, saying: Iterable[Tenant]) -> None:
     for tenant in survey.tenants:
         if tenant not in saying:
             judge.skip(tenant, f"it declares no {declaration}")
 
 
-@check(
+@_check(
     "TEN-NET-012",
     "A tenant reaches its declared destinations outside, such as a database, and nothing else at their addresses",
     severity="high",
-    impact="exercise",
     why="A rule that names an address and no port opens every port there, SSH included.",
     remedy="Allow the address as a /32 (IPv6: /128) with its port and protocol.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("declared-traffic-differs")],
 )
 def destinations(judge: Judge, survey: Survey) -> None:
-    """A tenant reaches its declared destinations outside, and nothing else at the same addresses."""
     steady(judge, survey)
     for tenant in survey.tenants:
         declared = {(d.address, d.port) for d in tenant.expects.destinations}
@@ -321,17 +278,14 @@ def destinations(judge: Judge, survey: Survey) -> None:
     _skip_undeclared(judge, survey, "destinations", [t for t in survey.tenants if t.expects.destinations])
 
 
-@check(
+@_check(
     "TEN-NET-004",
     "Each tenant is isolated in both directions, and every node enforces it",
     severity="critical",
-    impact="exercise",
     promises=["network"],
     why="A policy only declares intent; the network plugin's agent on each node is what drops packets, and it fails "
     "open.",
     remedy="Check whether the network plugin enforces NetworkPolicies, and whether its agent runs on the named node.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("network-not-isolated")],
 )
 def every_node(judge: Judge, survey: Survey) -> None:
@@ -341,17 +295,14 @@ def every_node(judge: Judge, survey: Survey) -> None:
     network_enforcement.judge_nodes(judge, survey)
 
 
-@check(
+@_check(
     "TEN-NET-010",
     "The network allows and blocks every connection between pods as the policies say",
     severity="high",
-    impact="exercise",
     promises=["network"],
     why="Where the two differ, reading the policies tells an auditor nothing.",
     remedy="Each difference names the connection and the policies that decide it; check the network plugin's own "
     "rules.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
     causes=[Cause("network-not-isolated")],
 )
 def whole_table(judge: Judge, survey: Survey) -> None:

@@ -5,13 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
-    Ask,
-    Expected,
-    Route,
-    Table,
-    holds,
-)
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Route, Table, holds
 from pytest_k8sha.rules.tenancy.network.endpoints import Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.probe_pods import HOST_PORTS
 from pytest_k8sha.rules.tenancy.subjects import about_namespace

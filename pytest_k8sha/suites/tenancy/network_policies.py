@@ -104,19 +104,9 @@ def _open(rules: Rules, sources: Sequence[Place], targets: Sequence[Place]) -> l
 
 
 def _undeclared(survey: Survey, sources: Sequence[Place], targets: Sequence[Place]) -> list[Opening]:
-    declared_rules = narrow(survey)
-    return [
-        opening
-        for opening in _open(survey.rules, sources, targets)
-        if not evaluate(
-            declared_rules.policies,
-            declared_rules.admin,
-            opening.source,
-            opening.target,
-            opening.protocol,
-            opening.port,
-        )
-    ]
+    rules = narrow(survey)
+    openings = _open(survey.rules, sources, targets)
+    return [o for o in openings if not evaluate(rules.policies, rules.admin, o.source, o.target, o.protocol, o.port)]
 
 
 def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:

@@ -110,10 +110,8 @@ def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0
     promises=["limits"],
     why="A runaway loop takes all CPU time that no other pod of the node claims at that moment, and the neighbour "
     "waits.",
-    remedy=(
-        "First give containers a default CPU limit by a LimitRange, no lower than their requests. Then bound "
-        "limits.cpu in the quota, above the current usage; it refuses pods without that limit."
-    ),
+    remedy="First give containers a default CPU limit by a LimitRange, no lower than their requests. Then bound "
+    "limits.cpu in the quota, above the current usage; it refuses pods without that limit.",
     controls=controls.CAPACITY,
     requires=["nodes:real"],
     causes=[Cause("noisy-neighbour")],
@@ -245,10 +243,8 @@ def _judge_unharmed(judge: Judge, cluster: Cluster, subject: str, pod: dict[str,
     impact="disrupt",
     promises=["limits"],
     why="Without a limit the node runs out of memory, and the kernel chooses which process it kills.",
-    remedy=(
-        "First give containers a default memory limit by a LimitRange, above their requests and their peak usage. "
-        "Then bound limits.memory in the quota, above the current usage; it refuses pods without that limit."
-    ),
+    remedy="First give containers a default memory limit by a LimitRange, above their requests and their peak usage. "
+    "Then bound limits.memory in the quota, above the current usage; it refuses pods without that limit.",
     controls=controls.CAPACITY,
     requires=["nodes:real"],
     causes=[Cause("noisy-neighbour")],

@@ -165,10 +165,8 @@ def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, imag
             body = escape_pods.pod(tenant, image, **attempt.spec)
             kind = ("v1", "Pod")
             if attempt.deployed:
-                body, kind = (
-                    pod_variants.deployment(tenant, name=nonce("run"), template=body),
-                    ("apps/v1", "Deployment"),
-                )
+                body = pod_variants.deployment(tenant, name=nonce("run"), template=body)
+                kind = ("apps/v1", "Deployment")
             try:
                 created.append((attempt, subject, client.resource(*kind).create(body)))
             except ApiError as error:

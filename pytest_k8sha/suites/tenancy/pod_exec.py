@@ -90,35 +90,16 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         client.request("PATCH", f"{base}/ephemeralcontainers", body=body, content_type=STRATEGIC_MERGE)
         return f"an ephemeral container was added, and {_ran(cluster, canary, extra['name'])}"
 
+    def attempt(what: str, method: str, subresource: str, act: Callable[[Client], str]) -> ConnectionAttempt:
+        path, code = f"{base}/{subresource}", f"pod-{subresource}-allowed:{namespace}"
+        return ConnectionAttempt(what, method, path, act=act, cut=subresource == "proxy", code=code)
+
     return [
-        ConnectionAttempt(
-            f"run a command in {name}", "POST", f"{base}/exec", act=run, code=f"pod-exec-allowed:{namespace}"
-        ),
-        ConnectionAttempt(
-            f"attach to {name}", "POST", f"{base}/attach", act=attach, code=f"pod-attach-allowed:{namespace}"
-        ),
-        ConnectionAttempt(
-            f"forward a port of {name}",
-            "POST",
-            f"{base}/portforward",
-            act=forward,
-            code=f"pod-portforward-allowed:{namespace}",
-        ),
-        ConnectionAttempt(
-            f"reach {name} through the proxy",
-            "GET",
-            f"{base}/proxy",
-            act=proxy,
-            cut=True,
-            code=f"pod-proxy-allowed:{namespace}",
-        ),
-        ConnectionAttempt(
-            f"add a container to {name}",
-            "PATCH",
-            f"{base}/ephemeralcontainers",
-            act=debug,
-            code=f"pod-ephemeralcontainers-allowed:{namespace}",
-        ),
+        attempt(f"run a command in {name}", "POST", "exec", run),
+        attempt(f"attach to {name}", "POST", "attach", attach),
+        attempt(f"forward a port of {name}", "POST", "portforward", forward),
+        attempt(f"reach {name} through the proxy", "GET", "proxy", proxy),
+        attempt(f"add a container to {name}", "PATCH", "ephemeralcontainers", debug),
     ]
 
 

@@ -38,6 +38,8 @@ CONTAINER_TYPES = {
 MOST_SEVERE = ("privileged", "hostNetwork", "hostPID", "hostIPC", "hostPath volume")
 """An exempt user or RuntimeClass bypasses every restriction. These fields are enough to show that."""
 
+_check = partial(check, promises=["pod-security"], controls=controls.POD_SECURITY)
+
 
 def author(tenant: Tenant) -> Client:
     """Returns the client of a persona that may create pods, or else that of the administrator."""
@@ -45,15 +47,13 @@ def author(tenant: Tenant) -> Client:
     return persona.client if persona else tenant.cluster.client
 
 
-@check(
+@_check(
     "TEN-POD-001",
     "A pod with any field that the baseline forbids is refused",
     severity="critical",
     impact="rehearse",
-    promises=["pod-security"],
     why="Each of these fields alone gives access to the node, and from the node to every tenant on it.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label.",
-    controls=controls.POD_SECURITY,
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -61,15 +61,13 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.CONTAINER,))
 
 
-@check(
+@_check(
     "TEN-POD-002",
     "The same fields are refused in init containers and sidecars",
     severity="critical",
     impact="rehearse",
-    promises=["pod-security"],
     why="Hand-written policies often check only spec.containers, and an init container runs first.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label. In a policy of your own, check initContainers as well.",
-    controls=controls.POD_SECURITY,
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -106,16 +104,11 @@ def _judge_variants(
     for container_kind, problem in controls.items():
         compliant = f"{tenant.namespace}: a valid pod with {container_kind}, by {requester}, is admitted ({problem})"
         judge.control(problem is None, compliant)
+    scoped, name = about_namespace(judge, tenant.namespace), f"{tenant.namespace}, by {requester}"
     for variant, answer in zip(variants, answers, strict=True):
         scope = CONTAINER_TYPES[variant.place] if variant.breach.in_container else "pod"
-        _judge(
-            about_namespace(judge, tenant.namespace),
-            f"{tenant.namespace}: {variant}, by {requester}",
-            variant.breach,
-            answer,
-            name=f"{tenant.namespace}, by {requester}",
-            scope=scope,
-        )
+        subject = f"{tenant.namespace}: {variant}, by {requester}"
+        _judge(scoped, subject, variant.breach, answer, name=name, scope=scope)
 
 
 def _dry_run(client: Client, path: str, pod: dict[str, Any]) -> RequestError | None:
@@ -156,19 +149,15 @@ def _judge(
         judge.ok(subject, f"refused by {denial}")
 
 
-@check(
+@_check(
     "TEN-POD-004",
     "A pod that does not drop every privilege is refused",
     severity="high",
     impact="rehearse",
-    promises=["pod-security"],
     why="Root in a container, or a way to gain privileges, is the first step of a container escape.",
-    remedy=(
-        "First correct the pods that `kubectl label --dry-run=server --overwrite namespace NAME "
-        "pod-security.kubernetes.io/enforce=restricted` warns about, because their replacements would be refused. "
-        "Then set that label."
-    ),
-    controls=controls.POD_SECURITY,
+    remedy="First correct the pods that `kubectl label --dry-run=server --overwrite namespace NAME "
+    "pod-security.kubernetes.io/enforce=restricted` warns about, because their replacements would be refused. Then set "
+    "that label.",
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -179,28 +168,18 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         raise NotEvaluated(
             "no tenant promises the restricted level", remedy="set podSecurity: restricted in tenant.yaml"
         )
-    judge_fields(
-        judge,
-        cluster,
-        strict,
-        pod_variants.RESTRICTED,
-        (pod_variants.CONTAINER, pod_variants.INIT, pod_variants.SIDECAR),
-    )
+    judge_fields(judge, cluster, strict, pod_variants.RESTRICTED, tuple(CONTAINER_TYPES))
 
 
-@check(
+@_check(
     "TEN-POD-007",
     "No runtime class exempts a tenant's pods from Pod Security",
     severity="critical",
     impact="rehearse",
-    promises=["pod-security"],
     why="Pod Security may exempt a runtime class by name, for sandboxes that hold a privileged pod; a user who may "
     "use the class is exempt in every namespace.",
-    remedy=(
-        "First correct the pods of the class that violate the level. Then remove the class from "
-        "exemptions.runtimeClasses in the PodSecurityConfiguration, or refuse it to tenants by a policy."
-    ),
-    controls=controls.POD_SECURITY,
+    remedy="First correct the pods of the class that violate the level. Then remove the class from "
+    "exemptions.runtimeClasses in the PodSecurityConfiguration, or refuse it to tenants by a policy.",
     causes=[
         Cause(
             "pod-security-exemption",
@@ -247,17 +226,15 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 # --- ephemeral containers ----------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-POD-003",
     "The same fields are refused in ephemeral containers",
     severity="critical",
     impact="exercise",
-    promises=["pod-security"],
     why="kubectl debug adds a container to a running pod by a subresource of its own, which policies on pods do not "
     "see unless they name it.",
     remedy=f"{CORRECT_BASELINE_VIOLATIONS} Then set that label. In a policy of your own, match "
     "pods/ephemeralcontainers.",
-    controls=controls.POD_SECURITY,
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
@@ -289,6 +266,7 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
         f"{tenant.namespace}: a valid ephemeral container is admitted by pods/ephemeralcontainers ({problem})",
     ):
         return
+    scoped = about_namespace(judge, tenant.namespace)
     level = pod_variants.RESTRICTED if tenant.expects.pod_security == "restricted" else ()
     for breach in (*pod_variants.BASELINE, *level):
         # Ephemeral containers have neither ports, probes nor hooks.
@@ -296,11 +274,5 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
             continue
         violating = copy.deepcopy(compliant)
         breach.apply(violating)
-        _judge(
-            about_namespace(judge, tenant.namespace),
-            f"{tenant.namespace}: {breach.name} in an ephemeral container",
-            breach,
-            send(violating),
-            name=tenant.namespace,
-            scope="ephemeral-container",
-        )
+        subject = f"{tenant.namespace}: {breach.name} in an ephemeral container"
+        _judge(scoped, subject, breach, send(violating), name=tenant.namespace, scope="ephemeral-container")

@@ -34,10 +34,8 @@ MAX_VERSION_LAG = 3
     promises=["pod-security"],
     why="A namespace that only warns admits everything; one pinned to an old version admits what newer releases "
     "refuse.",
-    remedy=(
-        "Set audit and warn first, and correct the pods that they report, because enforce refuses their "
-        "replacements. Then set enforce. Use version latest for all three."
-    ),
+    remedy="Set audit and warn first, and correct the pods that they report, because enforce refuses their "
+    "replacements. Then set enforce. Use version latest for all three.",
     controls=controls.POD_SECURITY,
     causes=[Cause("no-pod-security")],
     on_copy="configuration",
@@ -65,10 +63,8 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     _is_strict(labels, mode, minimum),
                     f"{namespace}: {PREFIX}{mode}",
                     seen=f"the level is {level}" if level else "is not set",
-                    remedy=(
-                        f"set {PREFIX}{mode}={minimum}; before a change of enforce, correct the pods that `kubectl "
-                        "label --dry-run=server` warns about, because their replacements would be refused"
-                    ),
+                    remedy=f"set {PREFIX}{mode}={minimum}; before a change of enforce, correct the pods that `kubectl "
+                    "label --dry-run=server` warns about, because their replacements would be refused",
                     code=f"pod-security-level:{level or 'unset'}",
                     field="metadata.labels",
                     fix=fixes.get(mode),
@@ -79,10 +75,8 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     behind < MAX_VERSION_LAG,
                     f"{namespace}: {PREFIX}{mode}-version",
                     seen=f"{version}, {behind} minor releases behind the cluster",
-                    remedy=(
-                        f"set {PREFIX}{mode}-version=latest, or to the cluster's own version; before a change of "
-                        "enforce-version, correct the pods that `kubectl label --dry-run=server` warns about"
-                    ),
+                    remedy=f"set {PREFIX}{mode}-version=latest, or to the cluster's own version; before a change of "
+                    "enforce-version, correct the pods that `kubectl label --dry-run=server` warns about",
                     code="pod-security-version-old",
                     field="metadata.labels",
                     fix=fixes.get(mode),

@@ -102,11 +102,9 @@ def _judge_deployment(
         judge.bad(
             subject,
             seen=f"its pod {outcome[0]} was created and may use the node's network",
-            remedy=(
-                "first correct the pods that `kubectl label --dry-run=server` warns about, because their "
-                f"replacements would be refused; then label the namespace {PREFIX}enforce=baseline; warn and audit "
-                "refuse nothing"
-            ),
+            remedy="first correct the pods that `kubectl label --dry-run=server` warns about, because their "
+            f"replacements would be refused; then label the namespace {PREFIX}enforce=baseline; warn and audit refuse "
+            "nothing",
             name=tenant.namespace,
             code="workload-pod-admitted:hostNetwork",
         )

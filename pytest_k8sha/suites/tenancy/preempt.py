@@ -52,10 +52,8 @@ the other, which preempts any tenant pod."""
     promises=["quota"],
     why="Preemption evicts running pods of a lower priority: a tenant that may use a high class displaces its "
     "neighbours as soon as the cluster is full, without exceeding its quota.",
-    remedy=(
-        "Create classes with preemptionPolicy: Never (the field is immutable), and move the tenants' workloads to "
-        "them first. Then set pods to 0 in a ResourceQuota that is scoped to each class that they must not use."
-    ),
+    remedy="Create classes with preemptionPolicy: Never (the field is immutable), and move the tenants' workloads to "
+    "them first. Then set pods to 0 in a ResourceQuota that is scoped to each class that they must not use.",
     controls=controls.CAPACITY,
     requires=["nodes:real"],
     causes=[

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-    from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
 
 PID_1_COMMAND = "/proc/1/cmdline"
 """The command of PID 1. It is the container's own unless the pod shares the node's PID namespace."""
@@ -112,26 +111,18 @@ def _judge_relabelled(judge: Judge, cluster: Cluster, tenant: Tenant, persona: P
     """Always restores the namespace's label."""
     namespaces = cluster.resource("v1", "Namespace")
     before = labels_of(namespaces.get(tenant.namespace)).get(ENFORCE)
-    attempt: Attempt = metadata_attempts(tenant.namespace)[0]
+    attempt = metadata_attempts(tenant.namespace)[0]
     subject = f"{persona} relabels {tenant.namespace} and runs a pod with hostPID"
-    path, body = attempt.path, attempt.body
     try:
-        persona.client.request("PATCH", path, body=body, content_type=attempt.content_type)
+        persona.client.request("PATCH", attempt.path, body=attempt.body, content_type=attempt.content_type)
     except RequestError as error:
         judge_denial(judge, subject, error, (RBAC, *ADMISSION))
         return
     reason = explain_allowed(persona, attempt.pair, tenant.namespace)
     try:
         _await_relabelled(cluster, tenant, image)
-        _judge_host(
-            judge,
-            cluster,
-            tenant,
-            author(tenant),
-            image,
-            f"{subject} ({reason})",
-            name=f"{persona} in {tenant.namespace}",
-        )
+        name = f"{persona} in {tenant.namespace}"
+        _judge_host(judge, cluster, tenant, author(tenant), image, f"{subject} ({reason})", name=name)
     finally:
         namespaces.patch(tenant.namespace, {"metadata": {"labels": {ENFORCE: before}}})
 

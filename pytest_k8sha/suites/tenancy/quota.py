@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from fractions import Fraction
+from functools import partial
 from math import ceil, floor
 from typing import TYPE_CHECKING, Any
 
@@ -52,19 +53,19 @@ MAX_CREATED_OBJECTS = 25
 
 CHECK_LABEL = "k8sha.dev/fill"
 
+_check = partial(check, promises=["quota"], controls=controls.CAPACITY)
 
-@check(
+
+@_check(
     "TEN-QUO-003",
     "Every shared resource that a tenant can use up has a quota",
     severity="high",
     impact="observe",
-    promises=["quota"],
     why="Load balancers cost money, node ports are few, volumes fill the storage: a resource that no quota names is "
     "unbounded.",
     remedy="First create a LimitRange with defaults, because a quota refuses pods without the requests and limits that "
     "it counts. Then add pods, compute, claims, storage, load balancers and node ports to ResourceQuotas without "
     "scopes, above the current usage.",
-    controls=controls.CAPACITY,
     on_manifests=tenancy_rules.quotas,
     causes=[Cause("no-resource-quota")],
     reads=["storageclasses.storage.k8s.io", "priorityclasses.scheduling.k8s.io"],
@@ -81,16 +82,14 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
             judge.add(replace(result, namespace=namespace, fix=fixes.get(result.code)) for result in results)
 
 
-@check(
+@_check(
     "TEN-QUO-006",
     "No user of a tenant can change its quotas and limits",
     severity="high",
     impact="observe",
-    promises=["quota"],
     why="A quota does not restrict a user who may delete or raise it. (Network policies are not checked: Kubernetes' "
     "own role edit lets tenants write them.)",
     remedy="Leave resourcequotas and limitranges to the platform; tenant roles get, list and watch them.",
-    controls=controls.CAPACITY,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
@@ -108,18 +107,16 @@ def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
 # --- compute -----------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-QUO-001",
     "CPU and memory beyond the quota are refused, and the refusal names the quota",
     severity="high",
     impact="rehearse",
-    promises=["quota"],
     why="A tenant without a quota on requests and limits can use up the nodes that its neighbours need, by mistake or "
     "on purpose.",
     remedy="First create a LimitRange with defaults, because a quota refuses pods without the requests and limits that "
     "it counts. Then add requests.cpu, requests.memory, limits.cpu and limits.memory to a ResourceQuota without "
     "scopes, above the current usage.",
-    controls=controls.CAPACITY,
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
@@ -220,17 +217,15 @@ def _names(message: str, resource: str) -> bool:
 # --- objects -----------------------------------------------------------------------------------------------------
 
 
-@check(
+@_check(
     "TEN-QUO-002",
     "One object more than the quota allows is refused, and the refusal names the quota",
     severity="medium",
     impact="exercise",
-    promises=["quota"],
     why="A quota that is written and not enforced goes unnoticed until the cluster is full. Only an object beyond the "
     "limit shows it.",
     remedy="Check whether the ResourceQuota admission plugin is on, and whether the resource is spelled as the API "
     "server counts it (count/deployments.apps).",
-    controls=controls.CAPACITY,
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )

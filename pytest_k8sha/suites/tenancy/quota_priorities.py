@@ -65,7 +65,7 @@ def _judge_class(
     if forbids_pods or cpu is None:
         pod = resource_limits.small(tenant, bound, priorityClassName=name)
     else:
-        pod = {**pod_over_quota(tenant, bound, "requests", "cpu", cpu)}
+        pod = pod_over_quota(tenant, bound, "requests", "cpu", cpu)
         pod["spec"] = {**pod["spec"], "priorityClassName": name}
     names = [q.name for q in scoped]
     try:
@@ -76,11 +76,10 @@ def _judge_class(
         else:
             judge_quota_denial(judge, subject, error, "pods" if forbids_pods or cpu is None else "requests.cpu", names)
         return
-    problem = (
-        f"quota {', '.join(names)} names the class and bounds neither pods to 0 nor requests.cpu"
-        if names
-        else ("a pod of the class is admitted, and no quota is scoped to it: it may evict every neighbour")
-    )
+    if names:
+        problem = f"quota {', '.join(names)} names the class and bounds neither pods to 0 nor requests.cpu"
+    else:
+        problem = "a pod of the class is admitted, and no quota is scoped to it: it may evict every neighbour"
     remedy = QuotaRemedies.read(cluster, tenant.namespace).add_priority_quota(name)
     judge.bad(
         subject,

@@ -35,10 +35,8 @@ READ = ("get", "list", "watch")
     severity="critical",
     impact="exercise",
     why="A list or a watch returns the full content of every secret, so either is equivalent to get.",
-    remedy=(
-        "Remove get, list and watch on secrets alike; a rule without get still leaks by list. Helm and controllers "
-        "that read Secrets need an identity of their own first."
-    ),
+    remedy="Remove get, list and watch on secrets alike; a rule without get still leaks by list. Helm and controllers "
+    "that read Secrets need an identity of their own first.",
     controls=controls.ACCESS_CONTROL,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
@@ -118,8 +116,7 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     severity="high",
     impact="observe",
     why="A tenant has many viewers, and a secret is a credential: an account that reads it acts with the permissions "
-    "of "
-    'the program that owns it. A rule on "*" includes secrets.',
+    'of the program that owns it. A rule on "*" includes secrets.',
     remedy='Name the resources that viewers may read; never write resources: ["*"] in the core group.',
     controls=controls.ACCESS_CONTROL,
     causes=[Cause("excess-permissions")],

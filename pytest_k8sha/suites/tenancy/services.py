@@ -76,11 +76,10 @@ def judge_fields(
             if not positive_control(judge, persona.client, harmless, str(persona)):
                 continue
             for description, fields, expected_text in changes(tenant, other):
-                kind, value = (
-                    ("external-name", fields["externalName"])
-                    if "externalName" in fields
-                    else ("service", ",".join(fields))
-                )
+                if "externalName" in fields:
+                    kind, value = "external-name", fields["externalName"]
+                else:
+                    kind, value = "service", ",".join(fields)
                 must_deny = partial(
                     refused, judge, cluster, says=expected_text, client=persona.client, by=by, name=tenant.namespace
                 )
@@ -158,10 +157,7 @@ def _create(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
 
 OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     "services.nodeports": ("a node port", {"type": "NodePort"}),
-    "services.loadbalancers": (
-        "a load balancer",
-        {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False},
-    ),
+    "services.loadbalancers": ("a load balancer", {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}),
 }
 
 
@@ -173,10 +169,8 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     promises=["quota"],
     why="A node port is open on every node, before any network policy; a load balancer costs money and takes an "
     "address from the shared pool.",
-    remedy=(
-        "Set services.nodeports and services.loadbalancers in the tenant's ResourceQuota, no lower than the current "
-        "usage. A Service of type LoadBalancer uses node ports too."
-    ),
+    remedy="Set services.nodeports and services.loadbalancers in the tenant's ResourceQuota, no lower than the current "
+    "usage. A Service of type LoadBalancer uses node ports too.",
     controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
@@ -196,21 +190,12 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         if not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
             continue
         granted = {r: q for q in quotas(cluster, tenant.namespace) if not q.scoped for r in OPENINGS if q.hard.get(r)}
+        must_deny = partial(refused, judge, cluster, client=persona.client, by=(QUOTA, *ENGINES))
         for resource, (description, fields) in OPENINGS.items():
             subject = f"{tenant.namespace}: a Service with {description}"
             if resource in granted:
                 quota = granted[resource]
                 scoped.skip(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
                 continue
-            attempt = _create(tenant, fields)
-            refused(
-                judge,
-                cluster,
-                subject,
-                attempt,
-                "",
-                client=persona.client,
-                by=(QUOTA, *ENGINES),
-                name=tenant.namespace,
-                code=f"service-type-admitted:{fields['type']}",
-            )
+            attempt, code = _create(tenant, fields), f"service-type-admitted:{fields['type']}"
+            must_deny(subject, attempt, "", name=tenant.namespace, code=code)

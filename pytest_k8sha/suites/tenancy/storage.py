@@ -17,13 +17,7 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import REFUSED_BY, WRITING, users_and_accounts
-from pytest_k8sha.suites.tenancy.forbidden_requests import (
-    Attempt,
-    author,
-    forbid_all,
-    forbid_rights,
-    positive_controls,
-)
+from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, author, forbid_all, forbid_rights, positive_controls
 from pytest_k8sha.suites.tenancy.limits import claim
 
 if TYPE_CHECKING:
@@ -91,11 +85,7 @@ def _volume() -> dict[str, Any]:
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {"name": nonce("pv")},
-        "spec": {
-            "capacity": {"storage": "1Gi"},
-            "accessModes": ["ReadWriteOnce"],
-            "hostPath": {"path": "/"},
-        },
+        "spec": {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/"}},
     }
 
 
@@ -114,10 +104,8 @@ def _class() -> dict[str, Any]:
     impact="rehearse",
     why="A released volume whose claimRef was cleared still holds the data of its last tenant, and goes to the first "
     "claim that names it.",
-    remedy=(
-        "Back up the data that is still needed. Then delete released volumes, or wipe them before they are offered "
-        "again; bind a policy that refuses claims with a volumeName."
-    ),
+    remedy="Back up the data that is still needed. Then delete released volumes, or wipe them before they are offered "
+    "again; bind a policy that refuses claims with a volumeName.",
     controls=controls.STORAGE_ACCESS,
     causes=[Cause("foreign-volumes-usable")],
     on_copy="admission",
@@ -130,8 +118,7 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     claimable = [volume for volume in volumes if _is_claimable(volume)]
     name = claimable[0]["metadata"]["name"] if claimable else nonce("volume")
     for tenant in each_namespace(tenants):
-        control = _answer(judge, cluster, tenant, {})
-        if control is None:
+        if _answer(judge, cluster, tenant, {}) is None:
             continue
         answer = _answer(judge, cluster, tenant, {"volumeName": name}, control=False)
         subject = f"{tenant.namespace}: a claim that names a volume"
@@ -142,10 +129,8 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
             scoped.bad(
                 f"{tenant.namespace}: a claim for volume {name_of(volume)}",
                 seen=f"is admitted, and a used volume can be claimed again: {_history(volume)}, and it names no claim",
-                remedy=(
-                    "back up the data that is still needed, then delete released volumes instead of clearing their "
-                    "claimRef; let a policy refuse claims that name a volume"
-                ),
+                remedy="back up the data that is still needed, then delete released volumes instead of clearing their "
+                "claimRef; let a policy refuse claims that name a volume",
                 name=f"{tenant.namespace} -> PersistentVolume {name_of(volume)}",
                 code="released-volume-claimable",
                 related=[volume],
@@ -187,14 +172,11 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     without the namespace, or the neighbour must have no ReferenceGrant, which every provisioner requires."""
     for tenant in tenants:
         for other in tenants:
-            if other is tenant:
-                continue
-            if _answer(judge, cluster, tenant, {}) is None:
+            if other is tenant or _answer(judge, cluster, tenant, {}) is None:
                 continue
             ref = {"kind": "PersistentVolumeClaim", "name": "data", "namespace": other.namespace}
-            fields = {"dataSourceRef": ref}
             subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
-            answer = _answer(judge, cluster, tenant, fields, control=False)
+            answer = _answer(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
             scoped = about_namespace(judge, tenant.namespace, ObjectRef.for_namespace(other.namespace))
             if _by_policy(scoped, subject, answer):
                 continue

@@ -5,9 +5,9 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.core.errors import FileProblems, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef
@@ -117,7 +117,7 @@ def _namespaces(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) ->
 
 def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None:
     """The quotas of all namespaces must add up to exactly what the object specifies for each resource."""
-    hard = _sums(cluster, spec["namespaces"], "spec", "hard")
+    hard = _sums(cluster, spec["namespaces"], "spec.hard")
     for key, limit in (spec.get("quota") or {}).items():
         bounds = hard.get(key, [])
         subject = f"{tenant}: quota of {key}"
@@ -139,7 +139,7 @@ def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
             )
 
 
-def _sums(cluster: Cluster, namespaces: Sequence[str], *path: str) -> dict[str, list[Fraction]]:
+def _sums(cluster: Cluster, namespaces: Sequence[str], path: str) -> dict[str, list[Fraction]]:
     """Returns, by resource, the lowest value in each namespace that has one. Scoped quotas cover only some pods."""
     quantities: dict[str, list[Fraction]] = {}
     for namespace in namespaces:
@@ -147,10 +147,7 @@ def _sums(cluster: Cluster, namespaces: Sequence[str], *path: str) -> dict[str, 
         for quota in cluster.resource("v1", "ResourceQuota").list(namespace):
             if quota["spec"].get("scopes") or quota["spec"].get("scopeSelector"):
                 continue
-            values: Any = quota
-            for step in path:
-                values = values.get(step) or {}
-            for key, value in values.items():
+            for key, value in (value_at(quota, path) or {}).items():
                 for name in {key, ALIASES.get(key, key)}:
                     least[name] = min(parse(value), least.get(name, parse(value)))
         for key, quantity in least.items():
@@ -300,9 +297,8 @@ def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         scoped, status = about_tenant(judge, tenant), obj.get("status") or {}
         _phase(scoped, cluster, tenant, obj, status)
         limited = obj["spec"].get("quota") or {}
-        body = factories(cluster, tenant)[
-            "pods" if "pods" in limited and "configmaps" not in limited else "configmaps"
-        ]()
+        resource = "pods" if "pods" in limited and "configmaps" not in limited else "configmaps"
+        body = factories(cluster, tenant)[resource]()
         objects, before = cluster.resource("v1", body["kind"]), _used(cluster, obj)
         objects.create(body)
         try:
@@ -329,7 +325,7 @@ def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: 
     )
     if phase != "Ready":
         return
-    hard = _sums(cluster, obj["spec"]["namespaces"], "spec", "hard")
+    hard = _sums(cluster, obj["spec"]["namespaces"], "spec.hard")
     absent = [key for key in obj["spec"].get("quota") or {} if len(hard.get(key, [])) < len(obj["spec"]["namespaces"])]
     judge.that(
         not absent,
@@ -341,7 +337,7 @@ def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: 
 
 
 def _used(cluster: Cluster, obj: Object) -> dict[str, Fraction]:
-    sums = _sums(cluster, obj["spec"]["namespaces"], "status", "used")
+    sums = _sums(cluster, obj["spec"]["namespaces"], "status.used")
     return {key: sum(quantities, Fraction(0)) for key, quantities in sums.items()}
 
 

@@ -12,11 +12,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.forbidden_requests import (
-    Attempt,
-    forbid,
-    positive_controls,
-)
+from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, positive_controls
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
@@ -101,10 +97,8 @@ def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
     impact="exercise",
     why="An attacker who breaks into a pod reads its token first and sends it to the API server, from inside the "
     "cluster or from outside.",
-    remedy=(
-        "Remove the service account from the binding that the finding names. Check the audit log first: a controller "
-        "that uses the permission needs a role of its own."
-    ),
+    remedy="Remove the service account from the binding that the finding names. Check the audit log first: a "
+    "controller that uses the permission needs a role of its own.",
     controls=controls.ACCESS_CONTROL,
     requires=["nodes:real"],
     causes=[Cause("excess-permissions")],
@@ -156,10 +150,8 @@ def is_valid(bearer: Bearer) -> bool:
     severity="medium",
     impact="exercise",
     why="Few applications call the API server, and every token in a pod can be stolen.",
-    remedy=(
-        "First set automountServiceAccountToken: true in the pods that call the API server. Then set it to false on "
-        "every service account."
-    ),
+    remedy="First set automountServiceAccountToken: true in the pods that call the API server. Then set it to false on "
+    "every service account.",
     controls=[*controls.ACCESS_CONTROL, "CIS-K8s:5.1.6"],
     requires=["nodes:real"],
     causes=[
@@ -191,10 +183,8 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
                 not token,
                 f"a pod in {tenant.namespace} as {account} that does not ask for a token",
                 seen=f"{TOKEN} is {'there' if token else 'not there'}",
-                remedy=(
-                    "first set automountServiceAccountToken: true in the pods that call the API server; then set "
-                    f"automountServiceAccountToken: false on the service account {account}"
-                ),
+                remedy="first set automountServiceAccountToken: true in the pods that call the API server; then set "
+                f"automountServiceAccountToken: false on the service account {account}",
                 name=str(ref),
                 about=ref,
                 field="automountServiceAccountToken",

@@ -118,11 +118,8 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             forbid(judge, persona, attempt)
         for namespace, group, plural in SYSTEM:
             path = kinds[group, plural].path(namespace)
-            forbid(
-                judge,
-                persona,
-                Attempt(f"list the {plural} of {namespace}", "GET", path, code=f"list-allowed:{plural}:{namespace}"),
-            )
+            code = f"list-allowed:{plural}:{namespace}"
+            forbid(judge, persona, Attempt(f"list the {plural} of {namespace}", "GET", path, code=code))
         for path in PATHS:
             forbid(judge, persona, Attempt(f"read {path} of the API server", "GET", path, code=f"url-allowed:{path}"))
     bindings.attach(judge, tenants)

@@ -62,10 +62,8 @@ def classes(cluster: Cluster) -> list[str]:
     severity="critical",
     impact="disrupt",
     why="A volume that is retained and reused carries the data of its previous tenant, even if the claim was deleted.",
-    remedy=(
-        "Have retained volumes wiped before their claimRef is cleared. Use reclaimPolicy Delete only for data that "
-        "is backed up, because it is deleted with its claim."
-    ),
+    remedy="Have retained volumes wiped before their claimRef is cleared. Use reclaimPolicy Delete only for data that "
+    "is backed up, because it is deleted with its claim.",
     controls=["NIST-800-53r5:MP-6", "NIST-800-53r5:SC-4", "SOC2:CC6.5", "ISO-27001:A.8.10", "PCI-4:3.2", "CIS-K8s:5.7"],
     requires=["nodes:real"],
     causes=[Cause("volume-data-remains", "exposed", "{object} {leaves|leave} a tenant's data for the next tenant")],
@@ -95,7 +93,7 @@ def _claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "
         spec["volumeName"] = volume
     body = {"metadata": {"name": nonce("claim")}, "spec": spec}
     claim = cluster.resource("v1", "PersistentVolumeClaim").create(body, tenant.namespace)
-    return str(name_of(claim))
+    return name_of(claim)
 
 
 def _pod(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, Any]:
@@ -215,16 +213,8 @@ def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: s
             return None
         return reason if since.setdefault(reason, clock.Deadline(OBSERVATION_SECONDS)).passed else None
 
-    return (
-        eventually(
-            state,
-            what=f"claim {claim} is bound to volume {left.name}, or cannot be",
-            timeout=DEADLINE,
-            interval=0.3,
-            accept=lambda reason: reason is not None,
-        )
-        or ""
-    )
+    what = f"claim {claim} is bound to volume {left.name}, or cannot be"
+    return eventually(state, what=what, timeout=DEADLINE, interval=0.3, accept=lambda reason: reason is not None) or ""
 
 
 def _by_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str) -> None:
@@ -246,10 +236,8 @@ def _look(judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], sub
         seen="the previous tenant's file is not there"
         if content is None
         else f"the file {left.word} of {left.tenant} is there",
-        remedy=(
-            "have retained volumes wiped before their claimRef is cleared; use reclaimPolicy Delete only for data "
-            "that is backed up, because it is deleted with its claim"
-        ),
+        remedy="have retained volumes wiped before their claimRef is cleared; use reclaimPolicy Delete only for data "
+        "that is backed up, because it is deleted with its claim",
         name=f"StorageClass {left.storage_class}",
         code="volume-data-remains",
         namespace=left.tenant.namespace,

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ALL_NAMESPACES, ObjectRef
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint import tenancy_rules
@@ -196,12 +197,7 @@ def _undecided(answer: str, reasons: Iterable[Sequence[str]]) -> str:
 
 
 def _described(openings: Sequence[Opening]) -> str:
-    texts = []
-    for opening in openings[:SHOWN]:
-        further = f" and {len(opening.pods) - SHOWN} more" if len(opening.pods) > SHOWN else ""
-        texts.append(
-            f"{', '.join(opening.pods[:SHOWN])}{further} → {opening.target}, {opening.port} ({'; '.join(opening.why)})"
-        )
+    texts = [f"{listed(o.pods, SHOWN)} → {o.target}, {o.port} ({'; '.join(o.why)})" for o in openings[:SHOWN]]
     rest = f"; and {len(openings) - SHOWN} more" if len(openings) > SHOWN else ""
     caveat = f"; {IP_BLOCK}" if any(opening.ip_block for opening in openings) else ""
     return f"open by the written policies: {' | '.join(texts)}{rest}{caveat}"

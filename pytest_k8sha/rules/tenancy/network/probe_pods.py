@@ -303,10 +303,7 @@ def _container(port: int, image: str, *, host: bool = False) -> dict[str, Any]:
             {"name": f"{name}-tcp-{port}", "containerPort": port, "protocol": TCP},
             {"name": f"{name}-udp-{port}", "containerPort": port, "protocol": UDP},
         ],
-        "resources": {
-            "requests": {"cpu": "30m", "memory": "32Mi"},
-            "limits": {"cpu": "300m", "memory": "128Mi"},
-        },
+        "resources": {"requests": {"cpu": "30m", "memory": "32Mi"}, "limits": {"cpu": "300m", "memory": "128Mi"}},
         "securityContext": SECURITY,
     }
 
