@@ -186,9 +186,8 @@ def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str]]) -> list[Sca
     namespace."""
     pairs = {flag: served_pairs(cluster.kinds, namespaced=flag) for flag in (True, False)}
     scans = review_access((persona, namespace, pairs[bool(namespace)]) for persona, namespace in questions)
-    served_versions = {
-        kind.api_version for kind in cluster.client.discovery.kinds
-    }  # includes versions cached before their API server became unavailable
+    # This includes versions cached before their API server became unavailable.
+    served_versions = {kind.api_version for kind in cluster.client.discovery.kinds}
     for version, why in cluster.client.discovery.unavailable.items():
         if version in served_versions:
             continue

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import NotEvaluated
@@ -41,19 +41,17 @@ class Flow:
 class Levels:
     """The flow schemas and priority levels of a cluster, by the UIDs that response headers contain."""
 
-    def __init__(self, schemas: Iterable[Mapping[str, object]], levels: Iterable[Mapping[str, object]]) -> None:
-        by_name: dict[str, Level] = {}
+    def __init__(self, schemas: Iterable[Mapping[str, Any]], levels: Iterable[Mapping[str, Any]]) -> None:
         self._levels: dict[str, Level] = {}
         for item in levels:
             spec, meta = item["spec"], item["metadata"]
-            response = (spec.get("limited") or {}).get("limitResponse") or {}  # type: ignore[attr-defined]
+            response = (spec.get("limited") or {}).get("limitResponse") or {}
             queues = int((response.get("queuing") or {}).get("queues") or 0)
-            level = Level(meta["name"], spec["type"] == "Exempt", queues)  # type: ignore[index]
-            by_name[level.name] = self._levels[meta["uid"]] = level  # type: ignore[index]
+            self._levels[meta["uid"]] = Level(meta["name"], spec["type"] == "Exempt", queues)
         self._schemas: dict[str, tuple[str, str]] = {}
         for item in schemas:
-            method = item["spec"].get("distinguisherMethod") or {}  # type: ignore[attr-defined]
-            self._schemas[item["metadata"]["uid"]] = (name_of(item), method.get("type", ""))  # type: ignore[index]
+            method = item["spec"].get("distinguisherMethod") or {}
+            self._schemas[item["metadata"]["uid"]] = (name_of(item), method.get("type", ""))
 
     @classmethod
     def of(cls, cluster: Cluster) -> Levels:

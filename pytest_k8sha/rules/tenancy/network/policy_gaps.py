@@ -64,10 +64,8 @@ def allowed_connections(
                 # A pod's author chooses the number of a named port, so try those that the other side allows.
                 for number in numbers if isinstance(port, str) else [port]:
                     named_ports = (NamedPort(port, number, protocol),) if isinstance(port, str) else ()
-                    src, dst = (
-                        _with_labels(source, {**source_labels, **other}),
-                        _with_labels(target, {**pod_labels, **egress_peer}, named_ports),
-                    )
+                    src = _with_labels(source, {**source_labels, **other})
+                    dst = _with_labels(target, {**pod_labels, **egress_peer}, named_ports)
                     decision = above.evaluate(relevant, admin, src, dst, protocol, number)
                     if decision:
                         allowed.append(Opening(src, dst, protocol, number, decision.why))
