@@ -21,6 +21,7 @@ PARAMETERS = {
     "disaster_recovery.failover.scenarios.scenarios": "ordered(word=action)",
     "disaster_recovery.failover.tcp_forwarder": "TcpForwarder.change(there=forward)",
     "clusters.verbs.failures": "Failure(patience=timeout)",
+    "clusters.verbs.port_forward": "PortForward(patience=timeout)",
     "clusters.run": "RunFolder.join(who=worker)",
     "clusters.kube.exec_session": "CommandEnded(said=stderr)",
     "clusters.kube.normalize": "differences(wanted=expected,seen=actual) changed_after_backup(there=in_backup)",

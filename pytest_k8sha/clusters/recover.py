@@ -9,7 +9,6 @@ from __future__ import annotations
 import shutil
 import signal
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -31,6 +30,7 @@ from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.processes import ProcessId, processes_by_path
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.wait import parallel_map
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
@@ -289,8 +289,7 @@ class _Recovery:
             for pending in entries
             if "way" in pending.data and not isinstance(self._handler(pending), OutOfClusterUndo)
         ]
-        with ThreadPoolExecutor(max_workers=8) as pool:
-            list(pool.map(lambda entry: self._do(_named(entry), partial(self._undo, state, entry)), waiting))
+        parallel_map(lambda entry: self._do(_named(entry), partial(self._undo, state, entry)), waiting, workers=8)
 
     def _handler(self, entry: journal.Entry) -> Way | OutOfClusterUndo | None:
         return self._ways.get(str(way.get("of"))) if (way := entry.data.get("way")) else None

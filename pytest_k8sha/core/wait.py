@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import queue
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
 T = TypeVar("T")
+Item = TypeVar("Item")
 
 LONGEST = 2000
 """Characters of a value that a condition compares, such as a log."""
@@ -85,6 +87,15 @@ def eventually(
         return retrying(probe)
     except (WaitTimeout, WaitFailed) as error:
         raise error.with_traceback(None)  # noqa: B904 - the library's frames are noise
+
+
+def parallel_map(function: Callable[[Item], T], items: Iterable[Item], *, workers: int | None) -> list[T]:
+    """Calls ``function`` for each item in a thread pool, and returns the results in the order of the items.
+
+    The first error in that order is raised after the running calls have ended; calls that still wait are cancelled.
+    """
+    with ThreadPoolExecutor(workers) as pool:
+        return list(pool.map(function, items))
 
 
 def at_once(jobs: Mapping[str, Callable[[], T]], timeout: float) -> dict[str, T | Exception]:

@@ -28,8 +28,8 @@ class PortForward:
     """Listens on ``port`` of 127.0.0.1 (0 picks a free port) until the context exits. ``connect`` opens a connection to
     a pod, and is called for each client connection."""
 
-    def __init__(self, connect: Callable[[], Forward], port: int = 0, *, patience: float | None = None) -> None:
-        self._connect, self._timeout = connect, CONNECT_TIMEOUT if patience is None else patience
+    def __init__(self, connect: Callable[[], Forward], port: int = 0, *, timeout: float | None = None) -> None:
+        self._connect, self._timeout = connect, CONNECT_TIMEOUT if timeout is None else timeout
         self._listener = socket.create_server((HOST, port))
         self.port: int = self._listener.getsockname()[1]
         self._open: set[socket.socket] = set()

@@ -8,7 +8,6 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Collection, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -17,6 +16,7 @@ from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.objects import controller, labels_of
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.model import LABEL_RUN
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server, Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, group_of
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -131,8 +131,7 @@ def _examine(
                     return candidates[-1]
         return min(candidates, key=lambda server: server.status is not None, default=None)
 
-    with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-        return [server for server in pool.map(examine, pods) if server]
+    return [server for server in parallel_map(examine, pods, workers=MAX_PARALLEL) if server]
 
 
 def _candidates(engine: Engine, pod: Object, entry: NamedDatabase | None) -> list[Object]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from operator import not_
@@ -13,7 +12,7 @@ from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.databases import faults
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import SETTLE_TIMEOUT
 from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
@@ -165,11 +164,8 @@ def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> N
     are stored in the cases, so that the other databases are still evaluated."""
     if not cases:
         return
-    with (
-        ClusterLock(cluster, "leaders", LOCK_MARGIN + 3 * threshold.within) as lock,
-        ThreadPoolExecutor(len(cases)) as pool,
-    ):
-        list(pool.map(lambda case: _run_case(cluster, case, threshold, lock), cases))
+    with ClusterLock(cluster, "leaders", LOCK_MARGIN + 3 * threshold.within) as lock:
+        parallel_map(lambda case: _run_case(cluster, case, threshold, lock), cases, workers=len(cases))
 
 
 def _rejoin_timeout(threshold: TrialThreshold) -> float:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
@@ -16,7 +15,7 @@ from pytest_k8sha.clusters.undo_names import TABLES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.databases.database import primary_of
 from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.faults.probes.stores import TIMEOUT, SqlRefused
@@ -126,8 +125,7 @@ class PodDatabase:
                 return str(error)
 
         members = self.members()
-        with ThreadPoolExecutor(8) as pool:
-            answers = dict(zip(members, pool.map(ask, members), strict=True))
+        answers = dict(zip(members, parallel_map(ask, members, workers=8), strict=True))
         errors = {member: answer for member, answer in answers.items() if isinstance(answer, str)}
         return {member: answer for member, answer in answers.items() if not isinstance(answer, str)}, errors
 
@@ -258,8 +256,7 @@ class PodDatabase:
                 else:
                     outcome = Outcome.OK
             deadline, replicas = clock.Deadline(timeout), [member for member in self.members() if member != primary]
-            with ThreadPoolExecutor(8) as pool:
-                problems = list(pool.map(lambda replica: self._lag(replica, table, deadline), replicas))
+            problems = parallel_map(lambda replica: self._lag(replica, table, deadline), replicas, workers=8)
         note = "" if outcome is Outcome.OK else f"; the primary did not acknowledge the write within {TIMEOUT:g} s"
         return {replica: problem + note for replica, problem in zip(replicas, problems, strict=True) if problem}
 

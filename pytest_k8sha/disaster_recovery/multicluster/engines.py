@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 
 if TYPE_CHECKING:
@@ -90,8 +90,8 @@ class EachMember:
                 return str(error)
             return ""
 
-        with ThreadPoolExecutor(max_workers=max(1, len(self.clusters))) as pool:
-            self._errors = dict(zip(self.clusters, pool.map(apply, self.clusters), strict=True))
+        errors = parallel_map(apply, self.clusters, workers=max(1, len(self.clusters)))
+        self._errors = dict(zip(self.clusters, errors, strict=True))
 
 
 def put(cluster: Cluster, objects: Iterable[Object]) -> None:

@@ -21,7 +21,7 @@ from pytest_k8sha.clusters.kube.normalize import differences, normal
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.model import Verdict, nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster import drift
 from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, take
@@ -263,8 +263,8 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
             return "", str(error)
         return f"{change}, {spent:.1f} s after it had arrived" if change else "", ""
 
-    with ThreadPoolExecutor(max_workers=max(1, len(reached))) as pool:
-        changes = dict(zip(reached, pool.map(watch_cluster, reached.values()), strict=True))
+    watched = parallel_map(watch_cluster, reached.values(), workers=max(1, len(reached)))
+    changes = dict(zip(reached, watched, strict=True))
     for name in result.clusters:
         undone, problem = changes.get(name, ("", "the objects never arrived there"))
         if problem:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -17,7 +16,7 @@ from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError, WaitFailed
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.measurement import Measurement
@@ -172,8 +171,7 @@ class WorkloadFaults:
         return used
 
     def _meters(self, pods: Sequence[Object]) -> list[Meter]:
-        with ThreadPoolExecutor() as pool:
-            return list(pool.map(lambda pod: meter(self.cluster, pod), pods))
+        return parallel_map(lambda pod: meter(self.cluster, pod), pods, workers=None)
 
     def _burner(self, name: str, namespace: str, image: str, resources: Object) -> Object:
         node = self.cluster.resource("v1", "Node").get(name)

@@ -139,7 +139,7 @@ class ServiceRoute:
             return Forward(self.cluster.client, proxies[0], "kube-system", node_port, lanes=1)
 
         connect().close()  # so a refusal by the API server is not counted as a service failure
-        return PortForward(connect, patience=0.0)
+        return PortForward(connect, timeout=0.0)
 
     @contextmanager
     def _copy(self) -> Iterator[int]:

@@ -126,7 +126,7 @@ class Driver:
             raise SqlRefused(problem, remedy="pip install pymongo") from None
         self._server, self._timeout, self._login, self._tls = server, timeout, login or {}, tls
         self._stack, self._rejected = ExitStack(), ""
-        forward = PortForward(lambda: Forward(server.cluster.client, server.pod, server.namespace, port, 1), patience=0)
+        forward = PortForward(lambda: Forward(server.cluster.client, server.pod, server.namespace, port, 1), timeout=0)
         self._port = self._stack.enter_context(forward).port
         self._client: MongoClient[Document] | None = None
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -21,6 +20,7 @@ from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests import archive
 from pytest_k8sha.faults.probes import control_plane
 
@@ -123,8 +123,7 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
             problems[f"{kind.kind}.{kind.group}"] = str(error).splitlines()[0]
             return []
 
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        objects_by_key = {Key.of(obj): obj for objects in pool.map(list_kind, kinds) for obj in objects}
+    objects_by_key = {Key.of(obj): obj for items in parallel_map(list_kind, kinds, workers=AT_ONCE) for obj in items}
     live_namespaces = {
         key.name for key, obj in objects_by_key.items() if key.qualified == "Namespace" and not _is_terminating(obj)
     }

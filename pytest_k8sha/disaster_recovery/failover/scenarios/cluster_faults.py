@@ -4,7 +4,6 @@ cut the network."""
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -16,6 +15,7 @@ from pytest_k8sha.clusters import undo
 from pytest_k8sha.clusters.undo_names import ACTION
 from pytest_k8sha.core import clock, http_request
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, NotEvaluated
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import perform
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
 from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
@@ -156,8 +156,7 @@ class SiteEngine(MembersEngine):
         if faults is not None:
             steps += [partial(faults.kill, t.kind, t.member) for t in plan.targets if t.member >= 0]
         # In parallel, because the duration of the injection widens the error bar of the recovery time.
-        with ThreadPoolExecutor(len(steps)) as pool:
-            moments = list(pool.map(_timed, steps))
+        moments = parallel_map(_timed, steps, workers=len(steps))
         self.span = min(start for start, _ in moments), max(end for _, end in moments)
 
     def observe(self, plan: Pinned) -> Observation:

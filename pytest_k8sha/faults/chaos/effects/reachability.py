@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.core.errors import Inconclusive, RequestError
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 
 if TYPE_CHECKING:
@@ -53,8 +53,7 @@ class Reachability:
 
     def reaches(self, addresses: Sequence[Address]) -> list[Address]:
         """Returns the addresses that answer. Raises `Inconclusive` if no container has a tool that works."""
-        with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-            answers = list(pool.map(self._answers, addresses))
+        answers = parallel_map(self._answers, addresses, workers=MAX_PARALLEL)
         return [address for address, answer in zip(addresses, answers, strict=True) if answer]
 
     def _answers(self, address: Address) -> bool:

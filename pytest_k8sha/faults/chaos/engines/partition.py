@@ -6,7 +6,6 @@ All other traffic continues, so clients still reach the pods. That is how a spli
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
@@ -14,6 +13,7 @@ from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.providers.base import Address, SupportsPartitions
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, PartitionBackend, Partitioner
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
@@ -135,8 +135,7 @@ class PartitionEngine:
                 return Observation(holds=False, seen=f"{target} still reaches {', '.join(map(str, reached))}")
             return Observation(holds=True, seen=f"{target} no longer reaches {', '.join(map(str, cut.reached))}")
 
-        with ThreadPoolExecutor(8) as pool:
-            return Observation.all_of(list(pool.map(observe, self._cuts)))
+        return Observation.all_of(parallel_map(observe, self._cuts, workers=8))
 
     def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
         return True

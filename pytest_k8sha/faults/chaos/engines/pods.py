@@ -6,13 +6,13 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, ContainerKiller, Observation, Target
 from pytest_k8sha.rules.workloads.model import Workload, is_serving
@@ -136,8 +136,7 @@ class PodsEngine:
                 else:
                     self._cluster.faults.kill_container(*self._container(target, selection))
 
-            with ThreadPoolExecutor(MAX_PARALLEL) as pool:
-                list(pool.map(inject, plan.targets))
+            parallel_map(inject, plan.targets, workers=MAX_PARALLEL)
             return
         for target in plan.targets:
             match action:
