@@ -20,7 +20,7 @@ from pytest_k8sha.clusters.resilience_verbs import ResilienceVerbs
 from pytest_k8sha.clusters.setup_verbs import SetupVerbs
 from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
-from pytest_k8sha.clusters.verbs.sources import read
+from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, ObjectRef, Run, nonce
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd
     from pytest_k8sha.clusters.kube.resources import Object, Resource
     from pytest_k8sha.clusters.providers.base import ClusterState, Faults, Issuer, Provider, Storage
-    from pytest_k8sha.clusters.verbs.sources import Source
     from pytest_k8sha.core.safety.journal import Journal
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks

@@ -19,14 +19,13 @@ from pytest_k8sha.clusters.kube.objects import (
     waiting_reason,
 )
 from pytest_k8sha.clusters.verbs.failures import in_crash_loop
-from pytest_k8sha.core.errors import WaitTimeout
+from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.core.errors import K8shaError
 
     StartError = Callable[[Object, str], K8shaError]
     """Builds the error for a pod that cannot start, from the pod and the reason."""

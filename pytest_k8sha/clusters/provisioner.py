@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING, Any
 from filelock import FileLock, Timeout
 
 from pytest_k8sha.clusters.fleet import FleetEntry
-from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Request
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Progress, Request
 from pytest_k8sha.core import commands, files
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, StartFailed, UsageError
 from pytest_k8sha.core.safety.journal import Journal, read
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.clusters.spec import ClusterOrder, FleetSpec

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from filelock import FileLock, Timeout
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Progress
 from pytest_k8sha.clusters.provisioner import unfinished_cluster
 from pytest_k8sha.clusters.run import UNFINISHED
 from pytest_k8sha.clusters.runs import ENDING, folders, is_running, pending
@@ -33,7 +33,6 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import parallel_map
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.undo import Way, Ways
 

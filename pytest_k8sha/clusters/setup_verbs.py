@@ -11,14 +11,11 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from filelock import FileLock, Timeout
 
-from pytest_k8sha.clusters.providers.base import SupportsConnect
+from pytest_k8sha.clusters.providers.base import ClusterState, Provider, SupportsConnect
 from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, Inconclusive, UsageError
 from pytest_k8sha.core.model import Impact
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import ClusterState, Provider
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 

@@ -26,11 +26,10 @@ from pytest_k8sha.clusters.expectations import address
 from pytest_k8sha.core.errors import FileProblem, UsageError
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact
 from pytest_k8sha.core.yaml_io.documents import Document, parse_file, single_mapping
-from pytest_k8sha.core.yaml_io.models import validate
+from pytest_k8sha.core.yaml_io.models import Model, validate
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core.yaml_io.models import Model
 
 NAME = re.compile(r"[a-z]([a-z0-9-]{0,30}[a-z0-9])?")
 NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")

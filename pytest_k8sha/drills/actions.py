@@ -14,14 +14,12 @@ from pytest_k8sha.core.errors import ProgramFailed, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.drills.checkpoint import Question
-from pytest_k8sha.drills.context import Outcome
-from pytest_k8sha.drills.spec import Condition
+from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.spec import Condition, Location, Manual, Step
 from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.drills.spec import Location, Manual, Step
     from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 

@@ -17,14 +17,13 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as manifests
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
 from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as restore_manifests
-from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.context import Context, Outcome
 from pytest_k8sha.drills.monitor import UNKNOWN
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Restore, Snapshot, Step
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -28,8 +28,6 @@ from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.model import is_serving
 
 if TYPE_CHECKING:
-    from contextlib import ExitStack
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.drills import spec
     from pytest_k8sha.drills.environment import Environment

@@ -10,10 +10,9 @@ from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
-from pytest_k8sha.disaster_recovery.continuity.drill_record import End
+from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, End, Objective, Status
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective, Status
     from pytest_k8sha.drills.context import Context
 
 DUE_DAYS = {"high": 30, "medium": 60, "low": 90}

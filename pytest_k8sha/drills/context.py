@@ -10,19 +10,17 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.notifications.delivery import Notification, send
+from pytest_k8sha.core.notifications.delivery import Delivery, Notification, send
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills.database_causes import DatabaseSearch
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.faults.chaos.experiment import ABORT_POLL_INTERVAL as LOOK_EVERY
-from pytest_k8sha.faults.chaos.experiment import Aborted
+from pytest_k8sha.faults.chaos.experiment import Aborted, Experiment
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.notifications.delivery import Delivery
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.drills.recorder import Recorder
-    from pytest_k8sha.faults.chaos.experiment import Experiment
     from pytest_k8sha.faults.probes.outage import Fault
 
 T = TypeVar("T")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -14,14 +14,11 @@ from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.engine import Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, TableConnection
-from pytest_k8sha.faults.probes.writes import Outcome
+from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 if TYPE_CHECKING:
-    from contextlib import ExitStack
-
     from pytest_k8sha.disaster_recovery.databases.operators import Connection, Database
     from pytest_k8sha.drills import spec
-    from pytest_k8sha.faults.probes.writes import Record
 
 ELECTION_TIMEOUT = 30.0
 

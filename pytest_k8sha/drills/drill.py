@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import __version__
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills.spec import SiteLoss, step_id, walk
+from pytest_k8sha.drills.spec import DrillSpec, Location, SiteLoss, Step, step_id, walk
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import ClusterOrder
     from pytest_k8sha.core.notifications.receivers import Receiver
-    from pytest_k8sha.drills.spec import DrillSpec, Location, Step
     from pytest_k8sha.faults.chaos.abort import Abort
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.faults.probes.objective import Clause

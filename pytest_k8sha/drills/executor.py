@@ -14,16 +14,14 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import actions, faults, standby, workflows
 from pytest_k8sha.drills.backups import Backups
-from pytest_k8sha.drills.context import Outcome
-from pytest_k8sha.drills.spec import step_id, walk
+from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.spec import Location, Step, step_id, walk
 from pytest_k8sha.drills.verify import verify
 from pytest_k8sha.faults.chaos.experiment import Aborted
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import Step as RecordedStep
-    from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.drills.spec import Location, Step
 
 
 class Executor:

@@ -9,17 +9,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills.context import Outcome
-from pytest_k8sha.drills.spec import SiteLoss, step_id
+from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.spec import Location, SiteLoss, Step, step_id
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment
+from pytest_k8sha.faults.chaos.experiment import Blocked, Experiment, Phase
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.drills.spec import Location, Step
-    from pytest_k8sha.faults.chaos.experiment import Phase
     from pytest_k8sha.faults.chaos.lock import ClusterLock
 
 PROVE_WITHIN = 60.0

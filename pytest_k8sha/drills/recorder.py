@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha import __version__
 from pytest_k8sha.core import clock, files
@@ -17,10 +17,7 @@ from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Attachment, End, Event
-
-if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Entry, EventKind
+from pytest_k8sha.disaster_recovery.continuity.drill_record import Attachment, DrillResult, End, Entry, Event, EventKind
 
 ATTACHMENTS = {"drill.yaml": "the drill file", "samples.jsonl": "every request of the probe and the ledger"}
 

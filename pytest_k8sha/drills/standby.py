@@ -8,14 +8,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import http_request
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.context import Context, Outcome
 from pytest_k8sha.drills.spec import Standby
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.failover.plan import Member
-    from pytest_k8sha.drills.context import Context
 
 CLASSES = ("cold", "warm", "hot")
 _REQUEST_TIMEOUT = 5.0

@@ -11,19 +11,17 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import conditions, sources
-from pytest_k8sha.core.errors import FileProblems, K8shaError, UsageError
+from pytest_k8sha.core.errors import FileProblem, FileProblems, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills import workflow_engines
-from pytest_k8sha.drills.spec import Condition, SiteLoss, step_id
+from pytest_k8sha.drills.spec import Condition, Location, Restore, SiteLoss, Step, Workflow, step_id
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Metadata, Spec
 from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, Catalogue
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
     from pytest_k8sha.drills.drill import Drill
-    from pytest_k8sha.drills.spec import Location, Restore, Step, Workflow
 
 STEADY_STATE_KINDS = ("wait", "query", "verify", "command", "manual")
 

@@ -13,12 +13,11 @@ from pytest_k8sha.core import commands, processes
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.context import Context, Outcome
 from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.rules.judge import Judge
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Step
 
 GRACE = 120.0

@@ -12,13 +12,12 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict, nonce
-from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.context import Context, Outcome
 from pytest_k8sha.drills.workflow_engines import WorkflowStatus, select
 from pytest_k8sha.faults.chaos.spec import text_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.spec import Location, Step, Workflow
 
 OBSERVATION = 10.0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import selectors
 from pytest_k8sha.clusters.kube.objects import (
@@ -23,10 +22,7 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
 from pytest_k8sha.rules.workloads import node_affinity
-from pytest_k8sha.rules.workloads.objects import budget_selects
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+from pytest_k8sha.rules.workloads.objects import Object, budget_selects
 
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from pytest_k8sha.core.errors import ApiError, KindNotServed
 from pytest_k8sha.core.lazy import cached_property
-from pytest_k8sha.core.safety.guard import escape
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.safety.guard import Guard
-
+from pytest_k8sha.core.safety.guard import Guard, escape
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 

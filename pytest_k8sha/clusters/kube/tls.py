@@ -13,12 +13,9 @@ import ssl
 import threading
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from urllib3 import HTTPConnectionPool, HTTPSConnectionPool
-
-if TYPE_CHECKING:
-    from urllib3 import PoolManager
+from urllib3 import HTTPConnectionPool, HTTPSConnectionPool, PoolManager
 
 _TRUSTED = ("ca_certs", "ca_cert_dir", "ca_cert_data")
 """Options of urllib3, in the order in which ``load_verify_locations`` takes them."""

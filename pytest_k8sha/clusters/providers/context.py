@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube import kubeconfig
-from pytest_k8sha.clusters.providers.base import ClusterState, Provider
+from pytest_k8sha.clusters.providers.base import ClusterState, Provider, Request
 from pytest_k8sha.clusters.providers.local import layout, ports
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.model import Impact
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import Request
 
 
 class ContextOptions(BaseModel):

@@ -4,14 +4,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.providers.base import Provider
+from pytest_k8sha.clusters.providers.base import Progress, Provider
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import Progress
 
 PROVIDERS: ExtensionPoint[Provider] = ExtensionPoint("Provider", Provider)
 

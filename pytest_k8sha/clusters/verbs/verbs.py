@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube import simulated_nodes
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.clusters.kube.forward import Forward
 from pytest_k8sha.clusters.verbs import command as kubectl
 from pytest_k8sha.clusters.verbs import conditions, container_logs
@@ -26,10 +26,7 @@ from pytest_k8sha.core.errors import NodesSimulated, UsageError
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.execute import Executed
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.verbs.node_images import NodeImages
     from pytest_k8sha.core.safety.guard import Guard

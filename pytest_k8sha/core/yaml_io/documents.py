@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io.encoding import read
 from pytest_k8sha.core.yaml_io.parser import InvalidYaml, parse_with
-from pytest_k8sha.core.yaml_io.values import Builder
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.values import Lines, Scalars
+from pytest_k8sha.core.yaml_io.values import Builder, Lines, Scalars
 
 T = TypeVar("T")
 

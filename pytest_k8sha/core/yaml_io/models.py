@@ -8,18 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import spelling
-from pytest_k8sha.core.yaml_io.documents import parse, single_mapping
+from pytest_k8sha.core.yaml_io.documents import FieldError, parse, single_mapping
 from pytest_k8sha.core.yaml_io.encoding import read
 from pytest_k8sha.core.yaml_io.parser import odd_character
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.documents import FieldError
 
 Model = TypeVar("Model", bound=BaseModel)
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods, volume_cleanup
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.errors import ApiError, Inconclusive
@@ -17,7 +17,6 @@ from pytest_k8sha.core.model import nonce
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.execute import Executed
     from pytest_k8sha.clusters.kube.resources import Object, Resource
 
 HOME = "/k8sha/home"

@@ -7,7 +7,7 @@ import uuid
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import date, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
 from pytest_k8sha.core import clock
@@ -17,8 +17,6 @@ from pytest_k8sha.disaster_recovery.continuity.history import carried_out, outco
 from pytest_k8sha.disaster_recovery.continuity.schedule import PlannedDrill
 
 if TYPE_CHECKING:
-    from datetime import date
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
 
 EARLY = timedelta(days=14)

@@ -14,12 +14,11 @@ from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.limits import LimitExceeded
 from pytest_k8sha.core.yaml_io import documents as yaml_documents
 from pytest_k8sha.core.yaml_io import encoding
-from pytest_k8sha.core.yaml_io.models import validate
+from pytest_k8sha.core.yaml_io.models import Model, validate
 from pytest_k8sha.disaster_recovery.continuity.entries import SPELLINGS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.documents import Field
-    from pytest_k8sha.core.yaml_io.models import Model
     from pytest_k8sha.core.yaml_io.tree import Node
 
 

@@ -19,7 +19,7 @@ from pydantic import (
     WithJsonSchema,
     model_validator,
 )
-from pydantic_core import InitErrorDetails, PydanticCustomError
+from pydantic_core import CoreSchema, InitErrorDetails, PydanticCustomError
 
 from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.core.plan_file import Part, Seconds, parse_date
@@ -29,7 +29,6 @@ from pytest_k8sha.core.yaml_io.models import errors_of
 if TYPE_CHECKING:
     from pydantic import GetJsonSchemaHandler
     from pydantic.json_schema import JsonSchemaValue
-    from pydantic_core import CoreSchema
 
 SPELLINGS = {
     "assignee": ("owner",),

@@ -12,12 +12,11 @@ from typing import TYPE_CHECKING, Any, get_args
 
 from pytest_k8sha.disaster_recovery.continuity.editing import edited
 from pytest_k8sha.disaster_recovery.continuity.entries import plain_text
-from pytest_k8sha.disaster_recovery.continuity.improvements import Status
+from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement, Status, Tracking
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.disaster_recovery.continuity.documents import Document
-    from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement, Tracking
 
 _FIGURE = re.compile(r"(\d+(?:\.(\d+))?)(\s*(?:%|d|days?|天)?)", re.ASCII)
 

@@ -4,21 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.history import against, cluster_uids, outcome
-from pytest_k8sha.disaster_recovery.continuity.improvements import Criteria
+from pytest_k8sha.disaster_recovery.continuity.history import History, against, cluster_uids, outcome
+from pytest_k8sha.disaster_recovery.continuity.improvements import Criteria, Improvement
 
 if TYPE_CHECKING:
-    from datetime import date
-
     from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
-    from pytest_k8sha.disaster_recovery.continuity.history import History
-    from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement
 
 
 @dataclass(frozen=True)

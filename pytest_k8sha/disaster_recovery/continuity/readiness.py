@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import date, timedelta
 from functools import cached_property
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
@@ -19,8 +19,6 @@ from pytest_k8sha.core.yaml_io.encoding import decoded
 from pytest_k8sha.disaster_recovery.continuity.history import against, carried_out, cluster_uids
 
 if TYPE_CHECKING:
-    from datetime import date
-
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Service
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective, Step
     from pytest_k8sha.disaster_recovery.continuity.files import Files

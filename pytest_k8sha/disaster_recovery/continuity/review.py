@@ -8,22 +8,18 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.disaster_recovery.continuity import proof
-from pytest_k8sha.disaster_recovery.continuity.bia import Service
+from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Service
 from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
-from pytest_k8sha.disaster_recovery.continuity.files import KEYS
-from pytest_k8sha.disaster_recovery.continuity.history import carried_out
-from pytest_k8sha.disaster_recovery.continuity.improvements import PASSED
+from pytest_k8sha.disaster_recovery.continuity.files import KEYS, Files
+from pytest_k8sha.disaster_recovery.continuity.history import History, carried_out
+from pytest_k8sha.disaster_recovery.continuity.improvements import PASSED, Improvement, Tracking
 from pytest_k8sha.disaster_recovery.continuity.metrics import outdated
 
 if TYPE_CHECKING:
     from datetime import date
 
     from pytest_k8sha.core.errors import FileProblem
-    from pytest_k8sha.disaster_recovery.continuity.bia import Bia
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
-    from pytest_k8sha.disaster_recovery.continuity.files import Files
-    from pytest_k8sha.disaster_recovery.continuity.history import History
-    from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement, Tracking
     from pytest_k8sha.disaster_recovery.continuity.incidents import Log
     from pytest_k8sha.disaster_recovery.continuity.schedule import Schedule
 

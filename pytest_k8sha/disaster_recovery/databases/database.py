@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import closing
+from contextlib import AbstractContextManager, closing
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive
@@ -11,8 +11,6 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 ELECTION_TIMEOUT = 10.0

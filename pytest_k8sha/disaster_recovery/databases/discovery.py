@@ -17,7 +17,7 @@ from pytest_k8sha.clusters.kube.objects import controller, labels_of
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Login, Server, Status
+from pytest_k8sha.disaster_recovery.databases.engine import DATABASE_ENGINES, Engine, Login, Server, Status
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, group_of
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.model import is_terminated
@@ -25,7 +25,6 @@ from pytest_k8sha.rules.workloads.model import is_terminated
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.databases.engine import Engine
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 
 MAX_PARALLEL = 8

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, Wai
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.databases import faults
-from pytest_k8sha.disaster_recovery.databases.concurrent_writes import SETTLE_TIMEOUT
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import SETTLE_TIMEOUT, ConcurrentWrites, Overlap
 from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.disaster_recovery.databases.services import await_write_services
@@ -25,7 +25,6 @@ from pytest_k8sha.faults.probes.interval import Interval
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites, Overlap
     from pytest_k8sha.disaster_recovery.databases.engine import Replication
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec

@@ -11,14 +11,13 @@ from pytest_k8sha.faults.chaos.engines.partition import PartitionEngine, provide
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.faults import pod_fault_spec
 from pytest_k8sha.faults.chaos.preflight import runs
-from pytest_k8sha.faults.chaos.spec import OtherSide
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.faults.chaos.engine import ChaosEngine
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
 KILL, FREEZE, DRAIN = "container-kill", "freeze", "drain"
 FROM_REPLICAS, FROM_API, FROM_BOTH, WITH_NODE = (f"partition-{side}" for side in ("replicas", "api", "both", "node"))

@@ -16,12 +16,11 @@ from typing import TYPE_CHECKING, ClassVar, Literal
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.multicluster.engines import put, take
+from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, Object, put, take
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, Object
 
 Feature = Literal["weights", "discovery"]
 

@@ -24,7 +24,7 @@ from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster import drift
-from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, take
+from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, take
 from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
@@ -34,7 +34,6 @@ from pytest_k8sha.rules.workloads.results import Subject
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
     from pytest_k8sha.disaster_recovery.multicluster.federation import PropagationPlan
     from pytest_k8sha.rules.judge import Judge
 

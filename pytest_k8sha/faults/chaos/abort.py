@@ -17,12 +17,11 @@ from pytest_k8sha.core import clock, durations
 from pytest_k8sha.core.durations import SECONDS
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.chaos.engine import Observation
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.windows import quantile
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.sample import Sample
 
 DEFAULT_WINDOW = 10.0
 """The window of a condition without ``over``, in seconds."""

@@ -8,7 +8,7 @@ If the effect of the fault cannot be measured, the experiment is inconclusive. T
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,15 +18,12 @@ from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaErro
 from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Observation
+from pytest_k8sha.faults.chaos.engine import ChaosEngine, Observation, Plan, Target
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.chaos.engine import ChaosEngine, Plan, Target
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.rules.judge import Judge
 

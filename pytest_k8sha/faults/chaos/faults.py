@@ -8,12 +8,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine, node_fault_spec
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide, order
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import ChaosEngine
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide
 
 CHECK_RISKS = ("outage", "budget", "foreign")
 """The preflight risks that a check accepts. It targets the user's workloads, and itself reports outages and

@@ -10,23 +10,18 @@ import math
 import random
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import controller, is_being_deleted, labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.faults.chaos.engine import Plan, Target
-from pytest_k8sha.faults.chaos.spec import RULES
+from pytest_k8sha.faults.chaos.engine import Candidates, Plan, Target
+from pytest_k8sha.faults.chaos.spec import RULES, Choice, ExperimentSpec, Pods
 from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy
-from pytest_k8sha.rules.workloads.model import is_serving, is_terminated
+from pytest_k8sha.rules.workloads.model import Workload, is_serving, is_terminated
 from pytest_k8sha.rules.workloads.namespaces import is_system
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.chaos.engine import Candidates
-    from pytest_k8sha.faults.chaos.spec import Choice, ExperimentSpec, Pods
-    from pytest_k8sha.rules.workloads.model import Workload
 
 Object = dict[str, Any]
 

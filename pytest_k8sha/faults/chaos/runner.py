@@ -13,9 +13,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
-from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.experiment import Experiment, Phase, Report
 from pytest_k8sha.faults.probes import summary
-from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.objective import Objective
 
@@ -24,9 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.chaos.abort import Abort
     from pytest_k8sha.faults.chaos.engine import Observation
     from pytest_k8sha.faults.chaos.engines.registry import Engines
-    from pytest_k8sha.faults.chaos.experiment import Phase, Report
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.outage import Outage
     from pytest_k8sha.rules.judge import Judge
 

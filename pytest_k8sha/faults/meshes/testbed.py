@@ -12,16 +12,14 @@ from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller, summary
-from pytest_k8sha.faults.meshes.mesh import APP, CALLERS, VERSION, MeshService, installed
+from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller, Reply, summary
+from pytest_k8sha.faults.meshes.mesh import APP, CALLERS, VERSION, MeshService, ServiceMesh, installed
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.tenancy.network import probe_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.meshes.callers import Reply
-    from pytest_k8sha.faults.meshes.mesh import ServiceMesh
     from pytest_k8sha.rules.judge import Judge
 
 T = TypeVar("T")

@@ -21,7 +21,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.objective import FASTEST, Objective
 from pytest_k8sha.faults.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, SampleFile, completed
+from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile, completed
 from pytest_k8sha.faults.probes.steady_errors import MIN_REQUESTS, WINDOW
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.windows import blind
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.faults.probes.sample import Sample
     from pytest_k8sha.rules.judge import Judge
 
 SLOWEST = 1.0

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import node_roles
-from pytest_k8sha.rules.workloads.model import ZONE
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object
 
 
 @dataclass(frozen=True)

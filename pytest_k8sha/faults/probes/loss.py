@@ -14,10 +14,9 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import within
-from pytest_k8sha.faults.probes.writes import Attempt, Outcome
+from pytest_k8sha.faults.probes.writes import Attempt, Outcome, Record
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.writes import Record
     from pytest_k8sha.rules.judge import Judge
 
 CONFIDENCE = "95 %"

@@ -11,27 +11,21 @@ result = measurement.result()
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.availability import Mark
-from pytest_k8sha.faults.probes.interval import worst
-from pytest_k8sha.faults.probes.outage import Fault, span
-from pytest_k8sha.faults.probes.writer import LedgerWriter
+from pytest_k8sha.faults.probes.availability import Mark, Probe
+from pytest_k8sha.faults.probes.interval import Interval, worst
+from pytest_k8sha.faults.probes.outage import Fault, Outage, span
+from pytest_k8sha.faults.probes.writer import LedgerWriter, Writer
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
-    from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.ledger import Ledger
     from pytest_k8sha.faults.probes.loss import Loss
-    from pytest_k8sha.faults.probes.outage import Outage
-    from pytest_k8sha.faults.probes.writer import Writer
     from pytest_k8sha.faults.probes.writes import Record
 
 MIN_RECOVERY_WAIT = 10.0

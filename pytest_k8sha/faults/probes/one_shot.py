@@ -6,15 +6,12 @@ import asyncio
 import secrets
 from collections.abc import Mapping, Sequence
 from statistics import median
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.faults.probes.protocols import failure
+from pytest_k8sha.faults.probes.protocols import Result, failure
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.sender import asker
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.protocols import Result
 
 TIMEOUT = 10.0
 """Timeout in seconds for one request: long enough to tell a slow target from an unresponsive one."""

@@ -7,20 +7,14 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval, worst
-from pytest_k8sha.faults.probes.objective import Objective
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.objective import Clause, Objective
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.steady_errors import SteadyErrors
-from pytest_k8sha.faults.probes.windows import blind, course, quantile
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.objective import Clause
-    from pytest_k8sha.faults.probes.sample import Sample
-    from pytest_k8sha.faults.probes.windows import Course, Window
+from pytest_k8sha.faults.probes.windows import Course, Window, blind, course, quantile
 
 MISSED_ALLOWED = 0.1
 """If a larger share of the samples was missed, rates and percentiles are inconclusive."""

@@ -9,12 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.probes.writes import Outcome
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.writes import Attempt
+from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 
 
 @dataclass(frozen=True)

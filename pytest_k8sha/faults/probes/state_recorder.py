@@ -17,11 +17,10 @@ from pytest_k8sha.core.errors import RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.transition import ObservedTransition
-from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.rules.workloads.model import Workload, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.workloads.model import Workload
 
 POLL_INTERVAL = 0.2
 """Seconds between the starts of two polls."""

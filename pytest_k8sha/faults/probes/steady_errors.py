@@ -6,12 +6,8 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.probes.sample import Outcome
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.sample import Sample
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 MIN_REQUESTS = 30
 """The minimum number of baseline requests. The chance that they all miss one faulty replica is 1 in 190,000 with three

@@ -13,14 +13,13 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.windows import quantile
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.objective import Objective
     from pytest_k8sha.faults.probes.outage import Judgement, Outage
-    from pytest_k8sha.faults.probes.sample import Sample
     from pytest_k8sha.faults.probes.target import Target
     from pytest_k8sha.rules.judge import Judge
 

@@ -9,28 +9,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, UsageError
-from pytest_k8sha.faults.probes.availability import availability
-from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.availability import Probe, availability
+from pytest_k8sha.faults.probes.measurement import Measurement, RunningExperiment
 from pytest_k8sha.faults.probes.node_ports import address_of, leads_to_all, node_address, node_port
 from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.target import Target
-from pytest_k8sha.rules.workloads.service_frontends import PATH, RATE, TIMEOUT
+from pytest_k8sha.rules.workloads.service_frontends import PATH, RATE, TIMEOUT, ServiceFrontend
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.measurement import RunningExperiment
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Workload
-    from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 MAX_PARALLEL_STARTS = 8
 """The number of probes that start concurrently, so that a slow frontend does not delay the others."""

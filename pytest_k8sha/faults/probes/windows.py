@@ -14,13 +14,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.probes.interval import Interval, covered
-from pytest_k8sha.faults.probes.sample import Outcome
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.sample import Sample
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 BLIND = 1.0
 """Consecutive missed samples over this many seconds may hide an outage. A shorter gap hides no more than a slower probe

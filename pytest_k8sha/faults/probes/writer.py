@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.faults.probes import sample
-from pytest_k8sha.faults.probes.outage import Outage
+from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.writes import Outcome, Record
 
 if TYPE_CHECKING:
     from types import TracebackType
-    from typing import Self
 
     from pytest_k8sha.faults.probes.ledger import Ledger
-    from pytest_k8sha.faults.probes.outage import Fault
 
 
 class Writer(Protocol):

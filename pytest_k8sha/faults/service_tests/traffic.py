@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.availability import SETTLE
+from pytest_k8sha.faults.probes.availability import SETTLE, Probe
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import LEAST, Fault
-from pytest_k8sha.faults.probes.sample import completed
+from pytest_k8sha.faults.probes.sample import Sample, completed
 from pytest_k8sha.faults.probes.summary import summary
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.service_tests.service_route import ServiceRoute, await_termination
@@ -24,8 +24,6 @@ from pytest_k8sha.rules.workloads.service_frontends import PATH
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.resilience_verbs import TrafficSpec
-    from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.sample import Sample
     from pytest_k8sha.rules.judge import Judge
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames

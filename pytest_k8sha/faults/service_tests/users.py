@@ -4,16 +4,11 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.faults.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.windows import blind
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.outage import Outage
-    from pytest_k8sha.faults.probes.sample import Sample
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 

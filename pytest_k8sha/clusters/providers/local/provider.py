@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest_k8sha
-from pytest_k8sha.clusters.providers.base import ClusterState, Listener
+from pytest_k8sha.clusters.providers.base import ClusterState, Listener, Progress, Request
 from pytest_k8sha.clusters.providers.local import commands, layout, ports
 from pytest_k8sha.clusters.providers.local.components import server_gates
 from pytest_k8sha.clusters.providers.local.control import Control, SupervisorGone
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
-    from pytest_k8sha.clusters.providers.base import Progress, Request
     from pytest_k8sha.clusters.providers.local.nodes import Nodes
     from pytest_k8sha.clusters.providers.local.programs import InstalledProgram
 

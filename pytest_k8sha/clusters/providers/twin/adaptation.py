@@ -17,11 +17,10 @@ from pytest_k8sha.clusters.kube.objects import (
 )
 from pytest_k8sha.clusters.providers.local.commands import HEARTBEAT_LABEL
 from pytest_k8sha.clusters.providers.twin import origin
-from pytest_k8sha.clusters.providers.twin.snapshot import annotated
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _ABSENT_OWNER = "notcopied"
 """A suffix of the API version in an owner reference. The garbage collector keeps an object whose owner it cannot look

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.providers.base import Request
+from pytest_k8sha.clusters.providers.base import ClusterState, Request
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import versions
@@ -18,7 +18,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.processes import ProcessId
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.core.safety.journal import Journal
 
 ADMISSION_PLUGINS = {

@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
-from pytest_k8sha.clusters.providers.twin.snapshot import annotated
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 
 HAD_WEBHOOK = "k8sha.dev/had-conversion-webhook"
 

@@ -6,12 +6,11 @@ import json
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
-from pytest_k8sha.clusters.providers.twin.snapshot import annotated
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 from pytest_k8sha.core.errors import EnvironmentFailure
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 NAMESPACE = "kube-system"
 ANNOTATION = "k8sha.dev/copy-of"

@@ -9,11 +9,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of, value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.clusters.providers.twin.snapshot import annotated
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 POLICIES = "validatingadmissionpolicies.admissionregistration.k8s.io"
 BINDINGS = "validatingadmissionpolicybindings.admissionregistration.k8s.io"

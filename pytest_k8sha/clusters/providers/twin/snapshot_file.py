@@ -6,12 +6,12 @@ import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, BinaryIO, NoReturn
+from typing import Annotated, Any, BinaryIO, NoReturn
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from pytest_k8sha.clusters.kube.list_cache import _share_equal_parts
-from pytest_k8sha.clusters.kube.resources import PAGE
+from pytest_k8sha.clusters.kube.resources import PAGE, Object
 from pytest_k8sha.clusters.providers.twin import definitions, object_validation, policies
 from pytest_k8sha.clusters.providers.twin.redaction import redact_all
 from pytest_k8sha.clusters.providers.twin.resources import MAX_OBJECT_BYTES, REQUIRED
@@ -19,9 +19,6 @@ from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core import files, garbage_collection
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.text import one_line
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.resources import Object
 
 FORMAT, FORMAT_VERSION = "k8sha-snapshot", 1
 MAX_FILE_BYTES = 2**30

@@ -16,7 +16,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
-from pytest_k8sha.clusters.kube.resources import Resource
+from pytest_k8sha.clusters.kube.resources import Object, Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.model import ObjectRef
@@ -27,7 +27,6 @@ from pytest_k8sha.faults.probes import control_plane
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.clusters.kube.resources import Object
 
 
 METADATA = "metadata.json"

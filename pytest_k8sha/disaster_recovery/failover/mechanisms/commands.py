@@ -4,17 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.manifests import fill
 from pytest_k8sha.core import http_request, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused, status_of
-from pytest_k8sha.disaster_recovery.failover.plan import is_call
+from pytest_k8sha.disaster_recovery.failover.plan import Orders, is_call
 from pytest_k8sha.faults.probes.target import Target
-
-if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.plan import Orders
 
 
 def perform(

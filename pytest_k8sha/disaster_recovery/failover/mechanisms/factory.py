@@ -10,14 +10,13 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import Ordered
 from pytest_k8sha.disaster_recovery.failover.mechanisms.dns_update import DnsUpdate
 from pytest_k8sha.disaster_recovery.failover.mechanisms.object_patch import ObjectPatch
-from pytest_k8sha.disaster_recovery.failover.plan import installed_kinds
+from pytest_k8sha.disaster_recovery.failover.plan import Plan, installed_kinds
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism
-    from pytest_k8sha.disaster_recovery.failover.plan import Plan
 
 
 def mechanism(plan: Plan, folder: Path, clusters: Mapping[str, Cluster] | None = None) -> Mechanism:

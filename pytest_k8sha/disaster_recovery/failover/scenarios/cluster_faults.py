@@ -18,6 +18,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, NotEvaluate
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import perform
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.engine import Plan as Pinned
 from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.spec import COMPONENTS, Choice, ExperimentSpec, Spec
@@ -26,7 +27,6 @@ from pytest_k8sha.faults.probes.outage import Fault
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
-    from pytest_k8sha.faults.chaos.engine import Plan as Pinned
 
 TIMEOUT = 30.0
 """Timeout in seconds for an action of the plan."""

@@ -11,25 +11,21 @@ from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock, http_request
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism, MechanismFailed
 from pytest_k8sha.disaster_recovery.failover.scenarios import ledger_detection
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Look
-from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic
+from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic, Writes
 from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.measurement import Measurement
-from pytest_k8sha.faults.probes.outage import Outage
+from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.protocols import KEPT
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
 from pytest_k8sha.faults.probes.target import Target
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism
     from pytest_k8sha.disaster_recovery.failover.plan import Plan
-    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Writes
-    from pytest_k8sha.faults.probes.outage import Fault
-    from pytest_k8sha.faults.probes.sample import Sample
 
 STREAK = 20
 """Consecutive successful reads after which users count as served."""

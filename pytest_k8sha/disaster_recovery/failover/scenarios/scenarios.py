@@ -13,19 +13,17 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, SwitchRefused
-from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import ANSWERS, PATH, SERVERS
+from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import ANSWERS, PATH, SERVERS, Part
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch
 from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
-from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import MIN_RESPONSES
+from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import MIN_RESPONSES, Traffic
 from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial as Trial
 from pytest_k8sha.disaster_recovery.failover.scenarios.trial import return_time
 from pytest_k8sha.faults.probes import summary as probes_summary
 from pytest_k8sha.faults.probes.outage import Fault, span
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import Part
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment, Return
-    from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import Traffic
 
 SECOND_FAULT_RATIO = 2.0
 """A second fault must last this many times as long as the first failover took, to be able to trigger another one."""

@@ -15,7 +15,7 @@ from pytest_k8sha.core import clock, http_request
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, taken
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.failover.plan import Service
-    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.outage import Fault, Outage

@@ -15,13 +15,12 @@ from pytest_k8sha.clusters.kube import etcd_space
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, NotEvaluated, RequestError, UsageError
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import Listener
-    from pytest_k8sha.faults.chaos.engine import Plan
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Members
 
 

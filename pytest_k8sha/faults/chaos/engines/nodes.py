@@ -12,19 +12,17 @@ from pytest_k8sha.clusters.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Target
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.faults.chaos.engines.blocking_budgets import Blockage, BlockingBudgets, is_by_budget
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.faults.chaos.engines.pods import evict
-from pytest_k8sha.faults.chaos.spec import order
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, order
 from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, ZONE, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.chaos.engine import Plan
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes
 
 
 MERGE = "application/merge-patch+json"

@@ -15,13 +15,12 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, PartitionBackend, Partitioner
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, PartitionBackend, Partitioner, Plan, Target
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.chaos.engine import Plan, Target
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, OtherSide
 
 CAPABILITY = "faults:partitions"

@@ -14,13 +14,12 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, Usage
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, ContainerKiller, Observation, Target
+from pytest_k8sha.faults.chaos.engine import Candidates, ContainerKiller, Observation, Plan, Target
 from pytest_k8sha.rules.workloads.model import Workload, is_serving
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.faults.chaos.engine import Plan
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Pods
 
 Object = dict[str, Any]

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.faults.chaos.engine import CHAOS_ENGINES
+from pytest_k8sha.faults.chaos.engine import CHAOS_ENGINES, ChaosEngine
 from pytest_k8sha.faults.chaos.engines.control_plane import MembersEngine
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.engines.partition import PartitionEngine
@@ -16,7 +16,6 @@ from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.chaos.engine import ChaosEngine
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
     Engines = Mapping[str, Callable[[Cluster], ChaosEngine]]

@@ -9,11 +9,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.faults.chaos.terms import ACCEPT, GROUP, PREFIX, unknown_annotations
 from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import Report, Rule
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import Report
 
 NOTHING = Rule(
     "CHL-005",
