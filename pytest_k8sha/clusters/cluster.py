@@ -108,12 +108,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     def client(self) -> Client:
         """The administrator's client. Raises `UsageError` if the impact ceiling is raised without the matching uid."""
         context = kubeconfig.load(self.state.kubeconfig or None, self.state.context or None)
-        client = Client(
-            context.connector(self._private),
-            guard=self.guard,
-            private=self._private,
-            who="administrator",
-        )
+        client = Client(context.connector(self._private), guard=self.guard, private=self._private, who="administrator")
         client.retries = self.retries
         if not self.state.made and self.ceiling > Impact.REHEARSE:
             # A context's name may point to another cluster tomorrow; its uid does not.

@@ -112,13 +112,7 @@ class ClusterProvisioner:
         return failures
 
     def _make(
-        self,
-        name: str,
-        order: ClusterOrder,
-        options: Any,
-        folder: Path,
-        journal: Journal,
-        owner: ProcessId | None,
+        self, name: str, order: ClusterOrder, options: Any, folder: Path, journal: Journal, owner: ProcessId | None
     ) -> ClusterState:
         provider = self.registry.get(order.provider)
         number = journal.intent("cluster", cluster=name, provider=order.provider, place=str(folder))

@@ -78,9 +78,7 @@ class Sweep:
                 continue
             try:
                 eventually(
-                    partial(self._is_empty, path),
-                    what=f"{path} has no objects of the run left",
-                    timeout=GONE_DEADLINE,
+                    partial(self._is_empty, path), what=f"{path} has no objects of the run left", timeout=GONE_DEADLINE
                 )
             except K8shaError as error:
                 self._remains.append(f"{path} on {self._cluster.name}: {error}{self._why(path)}")

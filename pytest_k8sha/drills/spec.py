@@ -149,9 +149,7 @@ class Workflow(_Part):
 
     file: Path | None = Field(default=None, description="a manifest with one workflow")
     template: str = Field(
-        default="",
-        pattern=r"^[^/\s]+/[^/\s]+$",
-        description="TYPE/NAME, such as workflowtemplate/repair",
+        default="", pattern=r"^[^/\s]+/[^/\s]+$", description="TYPE/NAME, such as workflowtemplate/repair"
     )
     parameters: dict[str, str] = Field(default={}, description="values for the workflow's parameters")
     webhook: str = Field(default="", description="the parameter with the URL that the workflow must notify")

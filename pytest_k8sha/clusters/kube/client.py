@@ -257,11 +257,7 @@ class Client:
         return Resource(self, self.discovery.find(api_version, kind))
 
     def impersonate(
-        self,
-        user: str,
-        groups: tuple[str, ...] = (),
-        uid: str = "",
-        extra: Mapping[str, str] | None = None,
+        self, user: str, groups: tuple[str, ...] = (), uid: str = "", extra: Mapping[str, str] | None = None
     ) -> Client:
         """The same connection, acting as another user; the server must allow this identity to impersonate."""
         headers = urllib3.HTTPHeaderDict(

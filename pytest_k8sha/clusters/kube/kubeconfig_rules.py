@@ -56,10 +56,7 @@ _FORMS: dict[str, tuple[Callable[[Any], bool], str]] = {
     **dict.fromkeys(_TEXTS, (_is_text, "a string")),
     "insecure-skip-tls-verify": (_is_flag, "true or false"),
     "as-groups": (_is_texts, "a list of strings"),
-    "as-user-extra": (
-        lambda v: isinstance(v, dict) and all(map(_is_texts, v.values())),
-        "a mapping of string lists",
-    ),
+    "as-user-extra": (lambda v: isinstance(v, dict) and all(map(_is_texts, v.values())), "a mapping of string lists"),
 }
 _PLUGIN_FORMS: dict[str, tuple[Callable[[Any], bool], str]] = {
     **dict.fromkeys(("command", "apiVersion", "interactiveMode", "installHint"), (_is_text, "a string")),

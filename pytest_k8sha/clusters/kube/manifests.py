@@ -84,10 +84,7 @@ def load_text(
 
 
 def _objects(
-    documents: list[tuple[Any, Lines]],
-    path: str,
-    values: Mapping[str, str],
-    problems: list[FileProblem],
+    documents: list[tuple[Any, Lines]], path: str, values: Mapping[str, str], problems: list[FileProblem]
 ) -> Iterator[Manifest]:
     """The objects of parsed documents, those of lists one by one. Adds to ``problems``."""
     for document, lines in documents:

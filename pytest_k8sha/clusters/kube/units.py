@@ -99,7 +99,6 @@ def is_subdomain(text: str) -> bool:
 
 
 def is_label_value(text: str) -> bool:
-    """Whether a text may be the value of a label."""
     return len(text) <= 63 and _LABEL.match(text) is not None
 
 

@@ -12,10 +12,7 @@ if TYPE_CHECKING:
 
 GATEWAY_API = "gateway.networking.k8s.io"
 
-CONDITIONS = {
-    (GATEWAY_API, "Gateway"): "Programmed",
-    (GATEWAY_API, "GatewayClass"): "Accepted",
-}
+CONDITIONS = {(GATEWAY_API, "Gateway"): "Programmed", (GATEWAY_API, "GatewayClass"): "Accepted"}
 """The condition that means ready, by API group and kind."""
 
 

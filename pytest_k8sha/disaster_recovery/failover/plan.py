@@ -82,7 +82,6 @@ Action = Annotated[
 
 
 def is_call(action: list[str]) -> bool:
-    """Whether an action is an HTTP call."""
     return len(action) == 1 and action[0].startswith(("http://", "https://"))
 
 

@@ -308,8 +308,9 @@ def at(value: Any, path: str) -> Any:
     """Returns the value at a path in the notation of `differences`, or None. A key may itself contain dots."""
     if not path:
         return value
-    inner = dict(enumerate(value)) if isinstance(value, list) else value if isinstance(value, dict) else {}
-    for key, child in inner.items():
+    if not isinstance(value, list | dict):
+        return None
+    for key, child in enumerate(value) if isinstance(value, list) else value.items():
         step = f"[{key}]" if isinstance(key, int) else str(key)
         if path == step or path.startswith((f"{step}.", f"{step}[")):
             match = at(child, path[len(step) :].removeprefix("."))

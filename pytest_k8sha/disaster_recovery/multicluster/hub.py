@@ -96,10 +96,8 @@ class HubEngine(ABC):
         hubs = [name for name in names if not self.clusters[name].capabilities.missing([f"kind:{self.hub_resource}"])]
         if len(hubs) != 1:
             raise NotEvaluated(
-                (
-                    f"the engine {self.name} needs one hub, and {len(hubs)} of {', '.join(names)} serve "
-                    f"{self.hub_resource}"
-                ),
+                f"the engine {self.name} needs one hub, and {len(hubs)} of {', '.join(names)} serve "
+                f"{self.hub_resource}",
                 remedy="add the hub to the fleet, and name it under `hub` in the federation plan",
             )
         return self.clusters[hubs[0]]

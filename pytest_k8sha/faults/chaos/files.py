@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse_file
 from pytest_k8sha.core.yaml_io.encoding import text_of
@@ -89,7 +90,4 @@ def _read(
 
 def _has_manifest(document: Any) -> bool:
     """Whether a document is an engine manifest, or a K8shaExperiment that contains one."""
-    embedded = document
-    for name in ("spec", "manifest", "object"):
-        embedded = embedded.get(name) if isinstance(embedded, dict) else None
-    return bool(format_of(document) or format_of(embedded))
+    return bool(format_of(document) or format_of(value_at(document, "spec.manifest.object")))

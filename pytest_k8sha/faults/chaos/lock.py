@@ -112,18 +112,13 @@ class ClusterLock:
         server."""
         path = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/{NAME}"
         while not self._released.wait(self._seconds / 3):
-            body = {
-                "metadata": {"uid": self._uid},
-                "spec": {"renewTime": _stamp(self._acquired_at + self._since.spent)},
-            }
+            renewed = _stamp(self._acquired_at + self._since.spent)
+            body = {"metadata": {"uid": self._uid}, "spec": {"renewTime": renewed}}
             try:
                 self._cluster.client.request("PATCH", path, body=body, timeout=_RENEW_TIMEOUT)
             except K8shaError as error:
-                if isinstance(error, ApiError) and error.status in {
-                    404,
-                    409,
-                    422,
-                }:  # 422: the Lease was replaced (UIDs are immutable)
+                # 422: the Lease was replaced (UIDs are immutable)
+                if isinstance(error, ApiError) and error.status in {404, 409, 422}:
                     return
 
     def _lease(self, now: float) -> dict[str, Any]:

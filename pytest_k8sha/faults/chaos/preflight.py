@@ -156,7 +156,7 @@ def join_names(names: Iterable[str], most: int = 12) -> str:
 
 def runs(pod: Object) -> bool:
     """Whether a pod can be a target: it has not terminated and is not being deleted."""
-    return not is_terminated(pod) and not pod["metadata"].get("deletionTimestamp")
+    return not is_terminated(pod) and not is_being_deleted(pod)
 
 
 def pod_target(pod: Object) -> Target:

@@ -64,12 +64,7 @@ class Trial:
         return self.reports
 
     def judged(
-        self,
-        probe: Probe | None,
-        judge: Judge,
-        *,
-        compare: bool = False,
-        say: Callable[[str], None] = lambda _: None,
+        self, probe: Probe | None, judge: Judge, *, compare: bool = False, say: Callable[[str], None] = lambda _: None
     ) -> dict[str, dict[str, Any]]:
         """Calls `run` inside `judging`. Raises as `run` does."""
         with self.judging(probe, judge, compare=compare, say=say) as metrics:
@@ -78,12 +73,7 @@ class Trial:
 
     @contextmanager
     def judging(
-        self,
-        probe: Probe | None,
-        judge: Judge,
-        *,
-        compare: bool = False,
-        say: Callable[[str], None] = lambda _: None,
+        self, probe: Probe | None, judge: Judge, *, compare: bool = False, say: Callable[[str], None] = lambda _: None
     ) -> Iterator[dict[str, dict[str, Any]]]:
         """Wraps a block that injects faults. Afterwards, waits for the service to recover and evaluates the probe
         against its objective.
@@ -148,8 +138,7 @@ class Trial:
                 judge.table(f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases])
         if judge is not None:
             judge.ok(
-                f"experiment {order.name}",
-                f"{live.report.effect}; undone: {live.report.phase('steady after').said}",
+                f"experiment {order.name}", f"{live.report.effect}; undone: {live.report.phase('steady after').said}"
             )
 
 

@@ -27,11 +27,7 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
     spec: dict[str, Any] = {
         "automountServiceAccountToken": False,
         "terminationGracePeriodSeconds": 1,
-        "securityContext": {
-            "runAsNonRoot": True,
-            "runAsUser": 65535,
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}},
         "tolerations": [
             {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": toleration} for key in _LOST
         ],
@@ -60,7 +56,6 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
 
 
 def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
-    """Returns the canary's pods."""
     return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABEL}={name}")
 
 

@@ -216,10 +216,8 @@ def judge_health(
                 name,
                 "; ".join(problems) or f"{len(answer.said)} checks pass",
                 rule=rule,
-                remedy=(
-                    "read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
-                    "certificates, a poststarthook to an incomplete start"
-                ),
+                remedy="read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
+                "certificates, a poststarthook to an incomplete start",
                 about=endpoint,
                 code="health-check-failed:" + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
             )
@@ -325,10 +323,8 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             f"Lease {name}",
             f"{renewal}{_host(lease)}: its API server is down or cannot write",
             rule=rule,
-            remedy=(
-                "start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
-                f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`"
-            ),
+            remedy="start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
+            f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`",
             about=lease,
             code="lease-expired",
         )

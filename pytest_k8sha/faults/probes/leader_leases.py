@@ -21,10 +21,8 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
         if lease is None:
             yield Finding.failed(
                 component,
-                (
-                    f"there is no Lease kube-system/{name}: it is not running, or runs without leader election, so a "
-                    "second instance would duplicate its work instead of standing by"
-                ),
+                f"there is no Lease kube-system/{name}: it is not running, or runs without leader election, so a "
+                "second instance would duplicate its work instead of standing by",
                 rule="the scheduler and the controller manager elect a leader",
                 remedy=f"start {name} on each member with --leader-elect=true",
                 code="no-leader-lease",

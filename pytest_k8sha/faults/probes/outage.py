@@ -288,11 +288,9 @@ class Outage:
         """Describes a fault that was not measured because no request followed it; empty if there is none."""
         last = max((s.sent for s in self.samples if s.outcome is not Outcome.MISSED), default=-math.inf)
         names = [f.name for f in self.faults if last < (f.start if f.end is None else f.end)]
-        return (
-            f"no request was sent after the fault {names[0]}: call await_recovery before the probe ends"
-            if names
-            else ""
-        )
+        if not names:
+            return ""
+        return f"no request was sent after the fault {names[0]}: call await_recovery before the probe ends"
 
     def _too_few(self, clause: Clause) -> str:
         """Returns why there are too few samples to pass a rate or a percentile; empty if there are enough."""

@@ -180,10 +180,7 @@ class WorkloadFaults:
         pod = probe_pods.pod_of(nonce("flood"), {}, host, image, (probe_pods.CONTROL,))
         pod["metadata"]["namespace"] = namespace
         pod["spec"]["tolerations"] = [{"operator": "Exists"}]
-        pod["spec"]["containers"][0] |= {
-            "args": ["stress", f"--cpus={threads}"],
-            "resources": resources,
-        }
+        pod["spec"]["containers"][0] |= {"args": ["stress", f"--cpus={threads}"], "resources": resources}
         return pod
 
     def _note_end(self) -> None:

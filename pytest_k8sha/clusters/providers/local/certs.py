@@ -28,12 +28,7 @@ SERVICE_IP = "10.96.0.1"
 
 
 _LOCAL = ("localhost", "127.0.0.1", "::1")
-_NAMES = (
-    "kubernetes",
-    "kubernetes.default",
-    "kubernetes.default.svc",
-    "kubernetes.default.svc.cluster.local",
-)
+_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
 SERVING = {"kube-apiserver": ("apiserver", "ca"), "etcd": ("etcd", "etcd-ca")}
 """The components with one serving certificate per member: the name of its files, and of its CA."""
 

@@ -94,12 +94,7 @@ def manifest(index: int, options: LocalOptions, version: str) -> dict[str, Any]:
     """Returns Node number ``index``, with a round-robin zone, its own pod range, and a kubelet's status."""
     name = f"node-{index}"
     zone = f"{REGION}-{_ZONES[index % options.zones]}"
-    capacity = {
-        "cpu": options.cpu,
-        "memory": options.memory,
-        "pods": str(options.pods),
-        "ephemeral-storage": "100Gi",
-    }
+    capacity = {"cpu": options.cpu, "memory": options.memory, "pods": str(options.pods), "ephemeral-storage": "100Gi"}
     return {
         "apiVersion": "v1",
         "kind": "Node",

@@ -37,8 +37,7 @@ class LocalOptions(BaseModel):
     nodes: int = Field(3, ge=0, le=1000, description="simulated nodes (KWOK)")
     zones: int = Field(3, ge=1, le=26, description="zones that the nodes are spread over")
     kubernetes: str = Field(
-        "",
-        description="Kubernetes version; empty means the newest that is installed or available without compiling",
+        "", description="Kubernetes version; empty means the newest that is installed or available without compiling"
     )
     cpu: str = Field("8", description="CPU capacity of a node")
     memory: str = Field("16Gi", description="memory capacity of a node")

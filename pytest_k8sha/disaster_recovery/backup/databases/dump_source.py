@@ -48,7 +48,6 @@ def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Obj
 
 
 def job_pod_spec(cronjob: Object) -> Object:
-    """Returns the spec of the pods of a CronJob."""
     spec: Object = cronjob["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     return spec
 

@@ -16,6 +16,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
 from pytest_k8sha.clusters.kube.resources import Object, Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, K8shaError, NotEvaluated, UsageError
@@ -124,7 +125,7 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
 
     objects_by_key = {Key.of(obj): obj for items in parallel_map(list_kind, kinds, workers=AT_ONCE) for obj in items}
     live_namespaces = {
-        key.name for key, obj in objects_by_key.items() if key.qualified == "Namespace" and not _is_terminating(obj)
+        key.name for key, obj in objects_by_key.items() if key.qualified == "Namespace" and not is_being_deleted(obj)
     }
     if "Namespace." not in problems:
         # Objects in a terminating namespace will be deleted, even without a deletionTimestamp.
@@ -155,10 +156,6 @@ def _listed(cluster: Cluster, kind: Kind) -> list[Object]:
             raise
     client.discovery.forget()
     return Resource(client, kind).list() if client.discovery.by_plural(kind.group, kind.plural) else []
-
-
-def _is_terminating(obj: Object) -> bool:
-    return bool(obj["metadata"].get("deletionTimestamp"))
 
 
 def make(cluster: Cluster, target: Path) -> Backup:
@@ -320,9 +317,7 @@ def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[A
 def _invalid_field(obj: Any) -> tuple[str, str] | None:
     """Returns the field that makes this an invalid API object, with the reason. None if it is valid."""
     for key in ("apiVersion", "kind", "metadata.name"):
-        field = obj
-        for part in key.split("."):
-            field = field.get(part) if isinstance(field, dict) else None
+        field = value_at(obj, key)
         if not isinstance(field, str):
             return key, "is missing, or the document is not an object"
     for steps, message in manifests.secret_problems(obj):

@@ -164,10 +164,7 @@ class PodsEngine:
                 before, after = _status(self._pods[target.uid], name), _status(pod, name)
                 if after is None or before is None:
                     return Observation(holds=None, seen=f"{target} reports no container status")
-                unchanged = after.get("containerID") == before.get("containerID") and "running" in (
-                    after.get("state") or {}
-                )
-                if unchanged:
+                if after.get("containerID") == before.get("containerID") and "running" in (after.get("state") or {}):
                     return Observation(holds=False, seen=f"the container of {target} was not restarted")
             elif not self._cluster.faults.is_frozen(*self._container(target, selection)):
                 return Observation(holds=False, seen=f"processes of {target} are still running")

@@ -54,7 +54,6 @@ class Linter:
         self._unique_names: dict[tuple[str, str], tuple[str, str]] = {}
 
     def file(self, path: Path) -> None:
-        """Lints a file."""
         try:
             text = source.read(path)
         except FileProblems as error:
