@@ -11,7 +11,7 @@ from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.condition_source import expression
 from pytest_k8sha.core.errors import ApiError, TransportError, WaitTimeout
 from pytest_k8sha.core.lazy import cached_property
-from pytest_k8sha.core.wait import at_once, eventually
+from pytest_k8sha.core.wait import at_once, eventually, parallel_map
 
 
 def api_error(status: int, **more: object) -> ApiError:
@@ -125,3 +125,10 @@ def test_a_timeout_shows_the_expression_and_its_value() -> None:
     with pytest.raises(WaitTimeout, match=r"'started' in log: .*last seen: 'no such file'"):
         eventually(lambda: 'started' in log, timeout=0)  # fmt: skip
     assert expression(partial(api_error, 404)) == "api_error"
+
+
+def test_parallel_map_keeps_the_order_and_raises_the_first_error() -> None:
+    """Results and errors follow the order of the items."""
+    assert parallel_map(int, ["3", "1", "2"], workers=2) == [3, 1, 2]
+    with pytest.raises(ValueError, match="first"):
+        parallel_map(int, ["1", "first", "second"], workers=3)
