@@ -63,7 +63,7 @@ class Cause:
     """Replaces the check's remedy where the findings have different remedies."""
     cluster_wide: bool = False
     """Whether one object affects the whole cluster."""
-    absorbs: list[str] | tuple[str, ...] = ()
+    absorbs: list[str] | tuple[str, ...] = field(default=(), hash=False)
     """The causes that are symptoms of this one on the same object. Their findings join its problem."""
 
     def as_dict(self) -> dict[str, Any]:
