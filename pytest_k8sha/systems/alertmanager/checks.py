@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check
 from pytest_k8sha.faults.probes.thresholds import within
-from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, monitor
+from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch, Look, monitor
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.plan import Alerts
@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
     from pytest_k8sha.extension import Judge
     from pytest_k8sha.faults.probes.outage import Fault
-    from pytest_k8sha.systems.alertmanager.alert_watch import Look
     from pytest_k8sha.systems.alertmanager.client import Rule
 
 ALERT_CONTROLS = ["SOC2:CC7.2", "SOC2:CC7.3", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "NIST-800-53r5:IR-4", "DORA:10"]
@@ -50,12 +49,9 @@ def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: 
             last = next((poll.problem for poll in reversed(alarm.looks) if poll.problem), "the alerts were never read")
             judge.unsure(alert, f"cannot tell whether it was inactive before the fault: {last}")
         elif before.alerts[name]:
-            judge.bad(
-                alert,
-                seen="it fired while the cluster was healthy",
-                remedy="an alert that always fires cannot signal an outage: correct its expression",
-                code="alert-fires-when-healthy",
-            )
+            remedy = "an alert that always fires cannot signal an outage: correct its expression"
+            observation = "it fired while the cluster was healthy"
+            judge.bad(alert, seen=observation, remedy=remedy, code="alert-fires-when-healthy")
         else:
             notified, fired = alarm.time_to_notify(name, loss), alarm.fired(name, loss)
             if fired and not notified.bounded:
@@ -73,12 +69,8 @@ def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: 
             )
             before_restore = alarm.before(restored)
             if notified.bounded and before_restore and not before_restore.alerts[name]:
-                judge.bad(
-                    alert,
-                    seen="it was resolved while the cluster was still down",
-                    remedy=_EARLY_RESOLVE_REMEDY,
-                    code="alert-resolves-early",
-                )
+                observation = "it was resolved while the cluster was still down"
+                judge.bad(alert, seen=observation, remedy=_EARLY_RESOLVE_REMEDY, code="alert-resolves-early")
             elif notified.bounded:
                 ended = alarm.ended(name, restored)
                 within(
@@ -96,12 +88,8 @@ def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: 
 def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, suppression: str) -> None:
     """Reports an alert that fired without a confirmed notification."""
     if suppression:
-        judge.bad(
-            alert,
-            seen=f"it fired, and no receiver was notified: {suppression}",
-            remedy="correct the silence or the route",
-            code="notification-suppressed",
-        )
+        observation = f"it fired, and no receiver was notified: {suppression}"
+        judge.bad(alert, seen=observation, remedy="correct the silence or the route", code="notification-suppressed")
     elif fired.uncounted:
         judge.unsure(alert, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}")
     elif fired.peers > 1:
@@ -179,18 +167,11 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
                     alert, seen=f"its rule fails: {rule.problem}", remedy="fix its expression", code="alert-rule-error"
                 )
             elif rule.wait > expected.fires:
-                judge.bad(
-                    alert,
-                    seen=f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total",
-                    code="alert-rule-too-slow",
-                )
+                observation = f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total"
+                judge.bad(alert, seen=observation, code="alert-rule-too-slow")
             elif silenced:
-                judge.bad(
-                    alert,
-                    seen=f"a silence matches it, {silenced}",
-                    remedy="expire the silence, or narrow it",
-                    code="alert-silenced",
-                )
+                remedy = "expire the silence, or narrow it"
+                judge.bad(alert, seen=f"a silence matches it, {silenced}", remedy=remedy, code="alert-silenced")
             elif maybe_silenced:
                 judge.unsure(alert, f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}")
             elif rule.health != "ok":

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]
 
-
 _GENERATE_ON_DEMAND = {"pullRequest", "scmProvider", "plugin", "matrix", "merge"}
 """Generators that may rightly have no result, such as when no pull request is open."""
 

@@ -6,10 +6,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.git_engine import GitEngine
-from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
+from pytest_k8sha.disaster_recovery.multicluster.hub import Placement, hub_object
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
     from pytest_k8sha.extension import Object
 
 

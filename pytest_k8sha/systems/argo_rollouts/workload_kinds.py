@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.extension import Finding, WorkloadKind, WorkloadOperator, value_at
+from pytest_k8sha.extension import Finding, Object, WorkloadKind, WorkloadOperator, value_at
 from pytest_k8sha.rules.workloads.objects import age
 from pytest_k8sha.rules.workloads.workload import Workload
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 GROUP, KIND = "argoproj.io", "Rollout"
 HASH = "rollouts-pod-template-hash"
@@ -75,10 +71,8 @@ def _check_paused(workload: Workload) -> Finding:
         workload,
         "it is paused between two versions" if paused else "it is not paused between two versions",
         rule="a rollout that has started runs to completion",
-        remedy=(
-            f"review the new version; then promote or abort it: "
-            f"`{commands.command('kubectl argo rollouts -n {} promote {}', workload.namespace, workload.name)}`"
-        ),
+        remedy=f"review the new version; then promote or abort it: "
+        f"`{commands.command('kubectl argo rollouts -n {} promote {}', workload.namespace, workload.name)}`",
         field="spec.paused",
         code="rollout-paused",
     )

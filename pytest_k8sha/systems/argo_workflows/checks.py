@@ -60,18 +60,12 @@ def _missing(obj: Object, scope: Scope, accounts: Collection[str]) -> Iterator[t
             yield f"missing-template:{name}", f"{kind} {name} does not exist", f"create {kind} {name}"
     for name in (part.get("serviceAccountName", "") for part in (spec, *(template for template, _ in templates))):
         if name and namespace and "{{" not in name and f"ServiceAccount {namespace}/{name}" not in accounts:
-            yield (
-                f"missing-service-account:{name}",
-                f"ServiceAccount {name} does not exist",
-                "create it, with its roles",
-            )
+            message = f"ServiceAccount {name} does not exist"
+            yield f"missing-service-account:{name}", message, "create it, with its roles"
     for condition in (obj.get("status") or {}).get("conditions") or []:
         if condition["type"] in {"SpecError", "SubmissionError"} and condition["status"] == "True":
-            yield (
-                "not-submitted",
-                f"the controller reports {redact_text(condition.get('message'))}",
-                "correct the CronWorkflow",
-            )
+            message = f"the controller reports {redact_text(condition.get('message'))}"
+            yield "not-submitted", message, "correct the CronWorkflow"
 
 
 CHECKS = [check_workflows]

@@ -4,13 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
+from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Scope, formats_in, lint_rule
 from pytest_k8sha.rules.lint.network_addons import BAD_POOL, NO_ROUTES, NOT_REDUNDANT, REJECTED
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 
 def _is_values(text: str) -> bool:

@@ -73,11 +73,10 @@ def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
         yield NO_EFFECT.failed("typha-unused", at, message, "set it to the name of Typha's Service")
     elif name not in typha_services and (typha_services or name in services):
         message = f"the agents look for Typha behind the Service {name}, which does not lead to its pods"
-        remedy = (
-            f"set {SERVICE_KEY} to {typha_services[0]}"
-            if name not in services
-            else "correct the selector of the Service"
-        )
+        if name not in services:
+            remedy = f"set {SERVICE_KEY} to {typha_services[0]}"
+        else:
+            remedy = "correct the selector of the Service"
         yield NEVER_READY.failed(
             "typha-not-found", at, message, remedy, None if name in services else network_addons.certainty(scope)
         )

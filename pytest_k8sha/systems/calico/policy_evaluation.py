@@ -23,16 +23,14 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import ACTIONS, CompiledPolicy, not_isolated
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
-from pytest_k8sha.rules.tenancy.network.steps import Step, tier
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
+from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, tier
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
-    from pytest_k8sha.rules.tenancy.network.policy import Direction
-    from pytest_k8sha.rules.tenancy.network.steps import Steps
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")

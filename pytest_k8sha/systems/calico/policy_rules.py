@@ -90,12 +90,8 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
         yield from selector_mistakes(end, location, INVALID_POLICY)
         ports = [*(end.get("ports") or ()), *(end.get("notPorts") or ())]
         if protocol not in PORT_PROTOCOLS and any(protocol or str(port).replace(":", "").isdecimal() for port in ports):
-            yield invalid(
-                "ports-without-protocol",
-                location,
-                "port numbers need a protocol with ports",
-                "set protocol: TCP or UDP",
-            )
+            message = "port numbers need a protocol with ports"
+            yield invalid("ports-without-protocol", location, message, "set protocol: TCP or UDP")
         if ports and end.get("services") and name == "destination":
             yield invalid("ports-with-service", location, "a rule with services cannot have ports", "remove the ports")
         for cidr in (*(end.get("nets") or ()), *(end.get("notNets") or ())):

@@ -98,10 +98,8 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
 @lint_rule(REJECTED, NO_EFFECT, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, kinds=[(OPERATOR_GROUP, "Installation")])
 def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
     if name_of(installation) not in {"default", "overlay", "tigera-secure"}:
-        name, message = (
-            FieldPath(installation, ("metadata", "name")),
-            "the operator reads only the Installation default",
-        )
+        name = FieldPath(installation, ("metadata", "name"))
+        message = "the operator reads only the Installation default"
         yield NO_EFFECT.failed("ignored-name", name, message, "name it default", "error")
     yield from _installation_spec(FieldPath(installation, ("spec",)))
 

@@ -27,14 +27,8 @@ def fault_duration(manifest: Object) -> int | None:
     if manifest.get("kind") != "Workflow":
         return max(_part_duration(part) for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]) or None
     spans = list[tuple[int, int]]()
-    _walk(
-        {str(template.get("name")): template for template in templates(spec)},
-        str(spec.get("entry")),
-        0,
-        None,
-        spans,
-        (),
-    )
+    by_name = {str(template.get("name")): template for template in templates(spec)}
+    _walk(by_name, str(spec.get("entry")), 0, None, spans, ())
     if not spans:
         return None
     length = max(end for _, end in spans) - max(begin for begin, _ in spans)

@@ -7,16 +7,15 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity, units
-from pytest_k8sha.extension import Inconclusive, selects
+from pytest_k8sha.extension import Inconclusive, labels_of, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
 from pytest_k8sha.faults.chaos.effects.clock_skew import MIN_OFFSET, Clocks
-from pytest_k8sha.faults.chaos.effects.meters import Containers, Identities, Together, Unready, Usage, name_of
+from pytest_k8sha.faults.chaos.effects.meters import Containers, Identities, Meter, Together, Unready, Usage, name_of
 from pytest_k8sha.rules.workloads.model import is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.faults.chaos.effects.meters import Meter
     from pytest_k8sha.faults.chaos.spec import Measure
     from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
 
@@ -98,7 +97,7 @@ def custom_meter(cluster: Cluster, measure: Measure, hit: Collection[Object]) ->
     if measure.selector is not None:
         selector = measure.selector.as_labels()
         listed = cluster.resource("v1", "Pod").list(measure.namespace)
-        ready = [p for p in listed if selects(selector, p["metadata"].get("labels") or {}) and is_ready(p)]
+        ready = [p for p in listed if selects(selector, labels_of(p)) and is_ready(p)]
         if not ready:
             raise Inconclusive(f"no ready pod in {measure.namespace} matches the selector in `measure`")
         target_names = {p["metadata"]["name"] for p in hit if p["metadata"]["namespace"] == measure.namespace}

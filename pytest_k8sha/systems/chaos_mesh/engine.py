@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
-from pytest_k8sha.extension import Inconclusive, UsageError, eventually, nonce
+from pytest_k8sha.extension import Inconclusive, UsageError, annotations_of, eventually, is_being_deleted, nonce
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import (
     Gated,
@@ -18,25 +18,22 @@ from pytest_k8sha.faults.chaos.effects.meters import (
     look_at_each,
     name_of,
 )
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation
+from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.rules.workloads.model import is_ready
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.systems.chaos_mesh import controller_lease, effects, install
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, Part
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import ForcedRecovery, started, undo_entry
 from pytest_k8sha.systems.chaos_mesh.leftovers import CHILDREN
 from pytest_k8sha.systems.chaos_mesh.manifest import HOSTS, MeshObject
-from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoverySteps
+from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoveryStep, RecoverySteps
 from pytest_k8sha.systems.chaos_mesh.selection import Selection
 from pytest_k8sha.systems.chaos_mesh.status import Status
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
     from pytest_k8sha.faults.chaos.effects.meters import Meter
-    from pytest_k8sha.faults.chaos.engine import Plan, Target
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part
-    from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoveryStep
 
 
 PAUSED = "experiment.chaos-mesh.org/pause"
@@ -182,7 +179,7 @@ class ChaosMesh:
         owners = {preflight.owner_of(pod) for _, selected in self._found for pod in selected} - {""}
         relevant_pods = [p for p in pods if preflight.owner_of(p) in owners or name_of(p) in self._names()]
         waiting = [name_of(p) for p in relevant_pods if preflight.runs(p) and not is_ready(p)]
-        terminating = [name_of(p) for p in relevant_pods if p["metadata"].get("deletionTimestamp")]
+        terminating = [name_of(p) for p in relevant_pods if is_being_deleted(p)]
         if waiting or terminating:
             return effect_absent(
                 f"not ready: {', '.join(waiting) or 'none'}; terminating: {', '.join(terminating) or 'none'}"
@@ -247,7 +244,7 @@ class ChaosMesh:
             return effect_absent(f"{kind} {namespace}/{name} no longer exists")
         if mesh.kind == "Schedule" and (obj.get("status") or {}).get("endTime"):
             return effect_absent("its deadline passed, and Chaos Mesh has ended it")
-        if (obj["metadata"].get("annotations") or {}).get(ABORTED) == "true":
+        if annotations_of(obj).get(ABORTED) == "true":
             return effect_absent("it was aborted, and Chaos Mesh has ended it")
         if mesh.kind not in HOSTS:
             status = Status.of(obj)
@@ -288,10 +285,8 @@ class ChaosMesh:
         if self._made is None:
             return ""
         steps = RecoverySteps(self._on_step)
-        idle, leads = (
-            partial(controller_lease.release_stale_lease, self._cluster),
-            partial(controller_lease.leading_since, self._cluster),
-        )
+        idle = partial(controller_lease.release_stale_lease, self._cluster)
+        leads = partial(controller_lease.leading_since, self._cluster)
         pods = tuple(self._affected_pods())
         recovery = ForcedRecovery(self._cluster.client, *self._made, steps, idle, pods, leads, self._child_kinds)
         try:

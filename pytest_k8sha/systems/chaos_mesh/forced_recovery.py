@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.undo_names import MESH
 from pytest_k8sha.core import clock
-from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually
+from pytest_k8sha.extension import ApiError, NotEvaluated, WaitTimeout, eventually, is_being_deleted
 from pytest_k8sha.faults.chaos.terms import TOUCHED
 from pytest_k8sha.systems.chaos_mesh import controller_lease
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, NODE, POD_KINDS
@@ -194,11 +194,10 @@ class ForcedRecovery:
             status = self._status()
             if status is None:
                 return True
-            timeout = (
-                FAILED_INJECTION_TIMEOUTS[name]
-                if _cannot_inject(status)
-                else STEP_TIMEOUTS[name] + TIMEOUT_PER_TARGET * len(status.records)
-            )
+            if _cannot_inject(status):
+                timeout = FAILED_INJECTION_TIMEOUTS[name]
+            else:
+                timeout = STEP_TIMEOUTS[name] + TIMEOUT_PER_TARGET * len(status.records)
             if spent >= timeout:
                 return False
             if self._gone(min(POLL_INTERVAL, timeout - spent)):
@@ -253,7 +252,7 @@ class ForcedRecovery:
         self._seen = experiment
         selected = ((experiment.get("spec") or {}).get("selector") or {}).get("pods") or {}
         self.pods = tuple({*self.pods, *(f"{space}/{name}" for space, names in selected.items() for name in names)})
-        if experiment["metadata"].get("deletionTimestamp"):
+        if is_being_deleted(experiment):
             return "it was already being deleted"
         with suppress(Gone):
             self.steps.change(str(self), lambda: self._resource.delete(self.name, self.namespace, uid=self.uid))

@@ -17,13 +17,12 @@ from pytest_k8sha.extension import ApiError, NotEvaluated, RequestError, WaitTim
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
-from pytest_k8sha.systems.chaos_mesh.recovery_steps import Gone, NotUndone
+from pytest_k8sha.systems.chaos_mesh.recovery_steps import Gone, NotUndone, RecoverySteps
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.systems.chaos_mesh.recovery_steps import RecoverySteps
 
 
 CHILDREN = {"NetworkChaos": "PodNetworkChaos", "IOChaos": "PodIOChaos", "HTTPChaos": "PodHttpChaos"}

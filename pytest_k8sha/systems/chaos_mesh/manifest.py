@@ -5,11 +5,11 @@ from __future__ import annotations
 import copy
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube import cron, units
 from pytest_k8sha.extension import UsageError
-from pytest_k8sha.faults.chaos.spec import ExperimentSpec, text_of
+from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Measure, text_of
 from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     API_VERSION,
@@ -20,9 +20,6 @@ from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
     started_object,
     templates,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.chaos.spec import Measure
 
 HOSTS = {"Schedule", "Workflow"}
 ONLY = "schedule"

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import selects
+from pytest_k8sha.extension import labels_of, selects
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -97,7 +97,7 @@ class Selection:
         selected = set(names)
         if labels:
             selector = {"matchLabels": labels}
-            selected |= {n["metadata"]["name"] for n in nodes if selects(selector, n["metadata"].get("labels") or {})}
+            selected |= {n["metadata"]["name"] for n in nodes if selects(selector, labels_of(n))}
         return selected
 
     def _matches(self, pod: Object, node_names: set[str] | None) -> bool:

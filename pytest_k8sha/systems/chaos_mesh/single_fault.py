@@ -6,14 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import Inconclusive, WaitTimeout, eventually
 from pytest_k8sha.faults.chaos.effects.meters import effect_present, name_of
-from pytest_k8sha.faults.chaos.engine import Plan
+from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION
 from pytest_k8sha.systems.chaos_mesh.engine import ChaosMesh
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.faults.chaos.engine import Observation
 
 INJECTION_TIMEOUT = 45.0
 """Seconds for the controller to report that the fault is injected."""

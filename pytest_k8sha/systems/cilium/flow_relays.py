@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.kube.execute import Executed
     from pytest_k8sha.extension import Cluster, Object
 
 AGENTS, PORT = "k8s-app=cilium", 4245

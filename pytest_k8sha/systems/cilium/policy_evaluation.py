@@ -22,17 +22,14 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     within,
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
-from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Selector
-from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector
+from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allow_all
 from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
-    from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
-    from pytest_k8sha.rules.tenancy.network.policy import Direction
-    from pytest_k8sha.rules.tenancy.network.steps import Steps
 
 NAMESPACE = "io.kubernetes.pod.namespace"
 NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."
@@ -199,11 +196,9 @@ class Cilium(NetworkPlugin):
             return False
         if key == CLUSTER:
             cluster = self._settings.get("cluster-name")
-            return (
-                atom.holds(cluster or "")
-                if cluster or not atom.values
-                else Unknown("the name of the cluster in Cilium")
-            )
+            if cluster or not atom.values:
+                return atom.holds(cluster or "")
+            return Unknown("the name of the cluster in Cilium")
         if key in {NAMESPACE, ACCOUNT}:
             variable = Variable(end, "namespace" if key == NAMESPACE else "account")
         elif key.startswith(NAMESPACE_LABELS):

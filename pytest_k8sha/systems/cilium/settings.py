@@ -97,10 +97,8 @@ def _read(config_map: Object, container: Container | None) -> Settings:
 def agent_mistakes(settings: Settings) -> Iterator[Finding]:
     for key, allowed in CHOICES.items():
         if (value := settings.get(key)) and value.lower() not in allowed and "$" not in value:
-            message, remedy = (
-                f"{settings.name(key)} cannot be {redact_text(value, 'value')}",
-                f"use one of {', '.join(allowed)}",
-            )
+            message = f"{settings.name(key)} cannot be {redact_text(value, 'value')}"
+            remedy = f"use one of {', '.join(allowed)}"
             yield settings.mistake(REJECTED, f"invalid-value:{key}", key, message, remedy)
     for key, (version, replacement) in REPLACED.items():
         if settings.get(key, "false") != "false" and not settings.is_before(*version) and not settings.partial:
@@ -150,10 +148,8 @@ def _routing(settings: Settings) -> Iterator[Finding]:
 def _load_balancing(settings: Settings) -> Iterator[Finding]:
     key = "bpf-lb-mode" if "bpf-lb-mode" in settings.values else "node-port-mode"
     balances = settings.is_on("enable-node-port") or settings.get("kube-proxy-replacement") in {"true", "strict"}
-    protocol, dispatch = (
-        settings.get("tunnel-protocol", settings.get("tunnel", "vxlan")),
-        settings.get("bpf-lb-dsr-dispatch"),
-    )
+    protocol = settings.get("tunnel-protocol", settings.get("tunnel", "vxlan"))
+    dispatch = settings.get("bpf-lb-dsr-dispatch")
     if not (balances and settings.tunnels and settings.get(key) in {"dsr", "hybrid"}):
         return
     if dispatch != "ipip" and (protocol, dispatch) != ("geneve", "geneve"):
@@ -173,10 +169,8 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
     if "$" in name + number or "{" in name + number:
         return
     if not number.isdecimal() or int(number) > most:
-        message, remedy = (
-            f"{settings.name('cluster-id')} cannot be {redact_text(number, 'value')}",
-            f"use a number from 1 to {most}",
-        )
+        message = f"{settings.name('cluster-id')} cannot be {redact_text(number, 'value')}"
+        remedy = f"use a number from 1 to {most}"
         limits = ["max-connected-clusters"] if number.isdecimal() and int(number) <= 511 else []
         yield settings.mistake(NOT_SHARED, "invalid-cluster-id", "cluster-id", message, remedy, *limits)
     elif int(number) and name == "default":

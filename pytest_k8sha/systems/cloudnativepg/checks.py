@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.extension import ApiError, Cause, Finding, Fix, NotEvaluated, check, redact_text
+from pytest_k8sha.extension import ApiError, Cause, Finding, Fix, NotEvaluated, annotations_of, check, redact_text
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
@@ -37,10 +37,8 @@ RULE = "WAL archiving works, and base backups succeed on schedule"
     "Every CloudNativePG cluster with backups archives its WAL, and its backups succeed on schedule",
     severity="critical",
     impact="observe",
-    why=(
-        "A cluster stays Ready while its backups fail. WAL that is not archived cannot be recovered, and it fills the "
-        "disk of the primary."
-    ),
+    why="A cluster stays Ready while its backups fail. WAL that is not archived cannot be recovered, and it fills the "
+    "disk of the primary.",
     remedy="Read the conditions of the Cluster and the status of its last Backup, and check the object store.",
     controls=BACKUP_CONTROLS,
     requires=["kind:clusters.postgresql.cnpg.io"],
@@ -84,7 +82,7 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
 
 def results(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> list[Finding]:
     """Returns the findings for one Cluster, given its ScheduledBackups and Backups."""
-    if (database["metadata"].get("annotations") or {}).get(HIBERNATION) == "on":
+    if annotations_of(database).get(HIBERNATION) == "on":
         return [Finding.skipped(database, "it is hibernated")]
     problems = [*_archiving(database), *_last_attempt(database, backups)]
     last = _last_success(database, backups)
@@ -149,12 +147,8 @@ def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[Findi
     ]
     condition, last = _condition(database, LAST_BACKUP), _last_success(database, backups)
     if condition.get("status") == "False" and condition.get("reason") != STARTED:
-        failures.append(
-            (
-                condition.get("lastTransitionTime", last),
-                redact_text(condition.get("message")) or f"{LAST_BACKUP} is False",
-            )
-        )
+        message = redact_text(condition.get("message")) or f"{LAST_BACKUP} is False"
+        failures.append((condition.get("lastTransitionTime", last), message))
     if failures and max(failures)[0] >= last:
         remedy = "read status.error of the Backup, correct the cause, and create a new Backup"
         yield _failed(database, "last-backup-failed", f"its last backup failed: {max(failures)[1]}", remedy)
@@ -173,9 +167,8 @@ def _last_success(database: Object, backups: Sequence[Object], method: str = "")
         times.append((status.get("lastSuccessfulBackupByMethod") or {}).get(method, ""))
     else:
         times.append(status.get("lastSuccessfulBackup", ""))
-        times.append(
-            condition.get("lastTransitionTime", "") if condition.get("status") == "True" and not any(times) else ""
-        )
+        if condition.get("status") == "True" and not any(times):
+            times.append(condition.get("lastTransitionTime", ""))
     return str(max(times))
 
 

@@ -9,16 +9,7 @@ from pytest_k8sha.extension import Cause, Inconclusive, check, condition, value_
 from pytest_k8sha.rules.lint.guest_rules import FRAGILE, UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
-from pytest_k8sha.systems.cluster_api import GROUP
-from pytest_k8sha.systems.cluster_api.lint_rules import (
-    AVAILABILITY,
-    CLUSTER,
-    CONTROL_PLANE,
-    HEALTH_CHECK,
-    ISOLATION,
-    WORKERS,
-    covers,
-)
+from pytest_k8sha.systems.cluster_api import GROUP, lint_rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
@@ -40,8 +31,8 @@ def _machines_ready(obj: Object, _: Scope) -> Iterator[Finding]:
 
 
 def _watched(workers: Object, scope: Scope) -> Iterator[Finding]:
-    health_checks = scope.by_name(*HEALTH_CHECK, workers["metadata"]["namespace"]).values()
-    if workers["spec"].get("replicas") != 0 and not any(covers(entry, workers) for entry in health_checks):
+    health_checks = scope.by_name(*lint_rules.HEALTH_CHECK, workers["metadata"]["namespace"]).values()
+    if workers["spec"].get("replicas") != 0 and not any(lint_rules.covers(entry, workers) for entry in health_checks):
         message = "no MachineHealthCheck selects its machines, so a failed one is not replaced"
         yield FRAGILE.failed("no-health-check", at(workers, "spec"), message, "add a MachineHealthCheck for them")
 
@@ -62,10 +53,10 @@ def _observed(obj: Object, _: Scope) -> list[Finding]:
 
 
 STATE: ObjectRules = {
-    CLUSTER: [_available, _observed],
-    CONTROL_PLANE: [_machines_ready, _observed],
-    WORKERS: [_machines_ready, _watched, _observed],
-    HEALTH_CHECK: [_repairing, _observed],
+    lint_rules.CLUSTER: [_available, _observed],
+    lint_rules.CONTROL_PLANE: [_machines_ready, _observed],
+    lint_rules.WORKERS: [_machines_ready, _watched, _observed],
+    lint_rules.HEALTH_CHECK: [_repairing, _observed],
 }
 
 
@@ -81,7 +72,7 @@ STATE: ObjectRules = {
     causes=[Cause("cluster-api-data-exposed", "exposed", "{object} {exposes|expose} the data of a guest cluster")],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
-    judge_objects(judge, cluster, ISOLATION)
+    judge_objects(judge, cluster, lint_rules.ISOLATION)
 
 
 @check(
@@ -99,7 +90,7 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:
-    judge_objects(judge, cluster, AVAILABILITY, STATE)
+    judge_objects(judge, cluster, lint_rules.AVAILABILITY, STATE)
 
 
 CHECKS = [check_isolation, check_availability]

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from functools import cached_property
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Finding, NodeAutoscaler
+from pytest_k8sha.extension import Finding, NodeAutoscaler, Object
 from pytest_k8sha.rules.workloads import node_affinity, node_roles
-from pytest_k8sha.rules.workloads.model import HOST
+from pytest_k8sha.rules.workloads.model import HOST, Workload
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
@@ -18,10 +17,6 @@ from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
     NodeGroup,
     node_groups,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
-    from pytest_k8sha.rules.workloads.model import Workload
 
 
 class ClusterAutoscaler(NodeAutoscaler):

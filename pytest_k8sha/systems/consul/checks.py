@@ -59,11 +59,8 @@ def check_wildcard(intentions: Object) -> Iterator[Problem]:
     for index, source in enumerate(intentions["spec"].get("sources") or ()):
         destination = intentions["spec"].get("destination") or {}
         is_one_namespace = source.get("namespace") == destination.get("namespace") not in {None, "*", "default"}
-        if (destination.get("name"), source.get("name"), source.get("action")) == (
-            "*",
-            "*",
-            "allow",
-        ) and not is_one_namespace:
+        allows_all = (destination.get("name"), source.get("name"), source.get("action")) == ("*", "*", "allow")
+        if allows_all and not is_one_namespace:
             remedy = "allow the connections that are needed, and then change the action to deny"
             yield Problem("it allows * to reach *", "allows-all", f"spec.sources[{index}]", remedy=remedy)
 
@@ -142,12 +139,8 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
         raise NotEvaluated("there is no mesh gateway, and no entry needs one")
     ready = sum(ready_replicas(cluster, gateway) for gateway in gateways)
     observation = f"{ready} ready" if gateways else f"there is none, but {subject(users[0])} needs one"
-    judge.that(
-        ready >= 2,
-        ObjectRef.for_name("mesh gateways of Consul"),
-        seen=observation,
-        code="one-gateway" if ready else "no-gateway",
-    )
+    code = "one-gateway" if ready else "no-gateway"
+    judge.that(ready >= 2, ObjectRef.for_name("mesh gateways of Consul"), seen=observation, code=code)
 
 
 def _is_mesh_gateway(template: Object) -> bool:

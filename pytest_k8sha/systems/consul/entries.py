@@ -42,10 +42,8 @@ def intention_problems(intentions: Object) -> Iterator[Problem]:
             yield _rejected(reason, "invalid-source", field, "name each source once")
         identities.add(identity)
         if source.get("permissions") and source.get("action"):
-            reason, remedy = (
-                f"the source {name} has both action and permissions",
-                "move the action into each permission",
-            )
+            reason = f"the source {name} has both action and permissions"
+            remedy = "move the action into each permission"
             yield _rejected(reason, "action-and-permissions", f"{field}.action", remedy)
         elif not source.get("permissions") and source.get("action") not in ACTIONS:
             yield _rejected(f"the source {name} has no valid action", "no-action", field, "set action to allow or deny")

@@ -6,14 +6,13 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
-from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan, aged
-from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check, redact_text
+from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, is_being_deleted, redact_text
 from pytest_k8sha.faults.probes.control_plane import server_time
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 API = "snapshot.storage.k8s.io/v1"
@@ -51,7 +50,7 @@ def snapshots(
         claim = (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName")
         if claim:
             claim_snapshots = snapshots_by_claim.setdefault((snapshot["metadata"]["namespace"], claim), [])
-            if not snapshot["metadata"].get("deletionTimestamp"):  # it stays readyToUse while terminating
+            if not is_being_deleted(snapshot):  # it stays readyToUse while terminating
                 claim_snapshots.append(snapshot)
     plans = {(plan.namespace, plan.claim): plan for plan in volume_plans}
     if not (snapshots_by_claim or plans):
@@ -76,13 +75,8 @@ def snapshots(
             or f"{len(snapshots_by_claim[namespace, claim])} snapshots, the newest recent enough"
         )
         rule = f"{plan.keep} snapshots can be used, the newest no older than {hours(plan.max_age)}"
-        judge.that(
-            not problems,
-            subject,
-            seen=summary,
-            rule=rule,
-            code="volume-snapshots:" + ",".join(sorted({code for code, _ in problems})),
-        )
+        codes = ",".join(sorted({code for code, _ in problems}))
+        judge.that(not problems, subject, seen=summary, rule=rule, code=f"volume-snapshots:{codes}")
 
 
 def _drivers(cluster: Cluster) -> set[str]:
@@ -106,39 +100,27 @@ def _snapshot_problems(
         age = now - seconds_of(snapshot["metadata"]["creationTimestamp"])
         error = redact_text((status.get("error") or {}).get("message"))
         if not status.get("readyToUse") and (error or age > READY_TIMEOUT):
-            problems.append(
-                (
-                    "not-ready",
-                    f"snapshot {name} cannot be used {hours(age)} after it was created: {error or 'no reason given'}",
-                )
-            )
+            message = f"snapshot {name} cannot be used {hours(age)} after it was created: {error or 'no reason given'}"
+            problems.append(("not-ready", message))
     if len(usable) < plan.keep:
         problems.append(("too-few", f"{len(usable)} of its snapshots can be used"))
     if usable:
         newest = max(usable, key=creation_time)
         age, name = now - creation_time(newest), newest["metadata"]["name"]
         if age < -1:  # both times are in whole seconds
-            problems.append(
-                (
-                    "in-future",
-                    f"its newest snapshot {name} is {hours(-age)} in the future: a clock or its timestamp is wrong",
-                )
-            )
+            message = f"its newest snapshot {name} is {hours(-age)} in the future: a clock or its timestamp is wrong"
+            problems.append(("in-future", message))
         elif age > plan.max_age:
             problems.append(("too-old", f"its newest snapshot {name} is {hours(age)} old"))
     latest = max(claim_snapshots, key=creation_time)["spec"].get("volumeSnapshotClassName")
-    default = [n for n, c in classes.items() if (c["metadata"].get("annotations") or {}).get(DEFAULT_CLASS) == "true"]
+    default = [n for n, c in classes.items() if annotations_of(c).get(DEFAULT_CLASS) == "true"]
     if latest and latest not in classes:
         problems.append(("class-missing", f"its VolumeSnapshotClass {latest} does not exist"))
     elif not latest and not default:
         problems.append(("no-default-class", "it names no VolumeSnapshotClass, and none is the default"))
     elif latest and classes[latest].get("driver") not in drivers:
-        problems.append(
-            (
-                "driver-missing",
-                f"the driver {classes[latest].get('driver')} of its VolumeSnapshotClass {latest} is not installed",
-            )
-        )
+        message = f"the driver {classes[latest].get('driver')} of its VolumeSnapshotClass {latest} is not installed"
+        problems.append(("driver-missing", message))
     return problems
 
 

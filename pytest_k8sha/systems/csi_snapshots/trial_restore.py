@@ -68,11 +68,9 @@ def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None
 def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:
     """Returns the files of the source, of the restored claim, and of the source again. Raises `Inconclusive` if no
     snapshot could be taken, `WaitTimeout` if it or the pods take too long, and `ApiError`."""
-    namespace, claims, snapshots = (
-        plan.namespace,
-        cluster.resource("v1", CLAIM),
-        cluster.resource(API, "VolumeSnapshot"),
-    )
+    namespace = plan.namespace
+    claims = cluster.resource("v1", CLAIM)
+    snapshots = cluster.resource(API, "VolumeSnapshot")
     with helper_pod.reading(cluster, namespace, {SOURCE: plan.claim}, plan.image) as reader:
         before = file_digests.read(reader, SOURCE, plan.takes)
         reader.run("sync", timeout=plan.takes)  # a snapshot contains only flushed data

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import protobuf
 from pytest_k8sha.clusters.kube.objects import is_serving as is_ready
-from pytest_k8sha.extension import condition, selects
+from pytest_k8sha.extension import condition, labels_of, selects
 from pytest_k8sha.systems.etcd import workloads
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ def running(cluster: Cluster, nodes: Collection[str]) -> dict[str, workloads.Pod
     labels = defaultdict(list)
     for pod in cluster.resource("v1", "Pod").list():
         if is_ready(pod) and pod["spec"].get("nodeName") in nodes:
-            labels[pod["metadata"]["namespace"]].append(pod["metadata"].get("labels") or {})
+            labels[pod["metadata"]["namespace"]].append(labels_of(pod))
 
     def count(workload: Object) -> int:
         return sum(selects(workload["spec"]["selector"], pod) for pod in labels[workload["metadata"]["namespace"]])

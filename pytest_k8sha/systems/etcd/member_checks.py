@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import commands
 from pytest_k8sha.extension import Cause, Finding, ObjectRef, check
 from pytest_k8sha.suites.availability import control_sets
-from pytest_k8sha.suites.availability.etcd import judge_voters, look
+from pytest_k8sha.suites.availability.etcd import Look, judge_voters, look
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.suites.availability.etcd import Look
 
 NEARLY_FULL = 0.8
 """The share of its quota at which a store counts as nearly full. At 100 % etcd raises NOSPACE and rejects writes until
@@ -32,10 +31,8 @@ def answered(looks: list[Look]) -> bool:
     "Every member of etcd answers and votes, and all members agree on the leader and the member list",
     severity="critical",
     impact="observe",
-    why=(
-        "A member that lags, is isolated or is dead goes unnoticed until the next member fails, and then etcd "
-        "accepts no write."
-    ),
+    why="A member that lags, is isolated or is dead goes unnoticed until the next member fails, and then etcd "
+    "accepts no write.",
     remedy="Check the member that the finding names; replace a member that cannot be repaired.",
     controls=control_sets.REDUNDANCY,
     requires=["etcd:reachable"],
@@ -82,10 +79,8 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
                 ObjectRef.for_name(f"etcd member {member.name or member.id}"),
                 f"it is in the list of members{' as a learner' if member.learner else ''}, and {reason}",
                 rule=rule,
-                remedy=(
-                    "start it; if it is lost permanently, take a snapshot and run "
-                    f"`{commands.command('etcdctl member remove {}', member.id)}`"
-                ),
+                remedy="start it; if it is lost permanently, take a snapshot and run "
+                f"`{commands.command('etcdctl member remove {}', member.id)}`",
                 code="member-not-answering" if member.name else "member-not-started",
             )
 
@@ -104,11 +99,9 @@ def _describe(reply: Look) -> str:
     "etcd has three or more voting members, and an odd number of them",
     severity="high",
     impact="observe",
-    why=(
-        "A cluster of two members loses its quorum with either of them, and a learner does not vote: neither adds "
-        "redundancy."
-    ),
-    remedy=("Run three or five voting members, in different zones. Add one at a time, as a learner first."),
+    why="A cluster of two members loses its quorum with either of them, and a learner does not vote: neither adds "
+    "redundancy.",
+    remedy="Run three or five voting members, in different zones. Add one at a time, as a learner first.",
     controls=control_sets.REDUNDANCY,
     requires=["etcd:reachable"],
     causes=[
@@ -132,10 +125,8 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
     "etcd raises no alarm, and no member has nearly used up its storage quota",
     severity="critical",
     impact="observe",
-    why=(
-        "An etcd without space rejects every write: no pod is replaced and no Lease renewed until an operator "
-        "frees space."
-    ),
+    why="An etcd without space rejects every write: no pod is replaced and no Lease renewed until an operator "
+    "frees space.",
     remedy=(
         "Take a snapshot, compact, defragment one member at a time, and disarm the alarm; then find the objects that "
         "filled the store."
@@ -179,10 +170,8 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
             subject,
             "; ".join(problems) or usage,
             rule=f"no alarm is raised and less than {NEARLY_FULL:.0%} of the quota is used",
-            remedy=(
-                "take a snapshot; run etcdctl compact REVISION, then etcdctl defrag on one member at a time (it "
-                "blocks that member), then etcdctl alarm disarm; find what fills it (apiserver_storage_objects), and "
-                "raise --quota-backend-bytes up to 8 GiB"
-            ),
+            remedy="take a snapshot; run etcdctl compact REVISION, then etcdctl defrag on one member at a time (it "
+            "blocks that member), then etcdctl alarm disarm; find what fills it (apiserver_storage_objects), and "
+            "raise --quota-backend-bytes up to 8 GiB",
             code="etcd-alarm:" + ",".join(alarms) if alarms else "etcd-quota-nearly-full",
         )

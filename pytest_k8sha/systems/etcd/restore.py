@@ -18,7 +18,7 @@ from pytest_k8sha.disaster_recovery.backup.reliability import Rta
 from pytest_k8sha.extension import Inconclusive, K8shaError, Outcome, UsageError, WaitTimeout, eventually, nonce
 from pytest_k8sha.faults.probes import canary, control_plane
 from pytest_k8sha.faults.probes.api import apiread
-from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.sample import Outcome as Sent
@@ -42,7 +42,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.faults.probes.outage import Fault, Outage
     from pytest_k8sha.systems.etcd.workloads import Pods

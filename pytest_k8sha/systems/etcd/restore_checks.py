@@ -101,14 +101,8 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
     else:
         ours = snapshot_time.uid_of(snapshot.content, cluster.capabilities.uid)
         origin = "it holds the kube-system namespace of this cluster" if ours else "it is from another cluster"
-        judge.that(
-            ours,
-            f"{name}: origin",
-            seen=origin,
-            remedy="name a snapshot of this cluster in the restore plan",
-            name=name,
-            code="other-cluster",
-        )
+        remedy = "name a snapshot of this cluster in the restore plan"
+        judge.that(ours, f"{name}: origin", seen=origin, remedy=remedy, name=name, code="other-cluster")
     content_time, now = snapshot_time.moment(snapshot.content), control_plane.clock(cluster)
     check_age(
         judge,
@@ -155,13 +149,8 @@ def equal(judge: Judge, drill: Drill) -> None:
     for member in drill.members:
         good = not member.difference and member.digest == drill.digest
         summary = f"{len(drill.taken.content)} keys, SHA-256 {member.digest[:16]}" if good else str(member.difference)
-        judge.that(
-            good,
-            member.name,
-            seen=summary,
-            remedy="restore every member from the same snapshot, as one cluster",
-            code="member-differs-from-snapshot",
-        )
+        remedy = "restore every member from the same snapshot, as one cluster"
+        judge.that(good, member.name, seen=summary, remedy=remedy, code="member-differs-from-snapshot")
 
 
 @check(
@@ -227,13 +216,8 @@ def agreeing(judge: Judge, drill: Drill) -> None:
         raise Inconclusive(drill.trouble or "no API server could be queried")
     if judge.control(drill.listed > 0, "the lists hold objects"):
         for line in drill.disagreements:
-            judge.bad(
-                "lists",
-                seen=line,
-                remedy="restore every member, and restart every API server",
-                name="kube-apiserver",
-                code="api-servers-disagree",
-            )
+            remedy = "restore every member, and restart every API server"
+            judge.bad("lists", seen=line, remedy=remedy, name="kube-apiserver", code="api-servers-disagree")
         for line in drill.silent:
             judge.unsure("lists", line)
         if not (drill.disagreements or drill.silent):

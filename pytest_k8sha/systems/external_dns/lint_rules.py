@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, lint_rule, redact_text, value_at
 from pytest_k8sha.systems.external_dns import records
-from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES
+from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES, Record
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
-    from pytest_k8sha.systems.external_dns.records import Record
 
 DNS_RECORD = Rule(
     "LNT-061",
@@ -93,10 +92,8 @@ def _versions(record: Record) -> set[int]:
 @lint_rule(DNS_RECORD, kinds=SOURCES.values())
 def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     yield from (mistake for record in records.records_of(obj) for mistake in record_mistakes(record))
-    at, keys = (
-        FieldPath(obj, ("metadata", "annotations")),
-        [key for key in annotations_of(obj) if key.startswith((ALPHA_PREFIX, PREFIX))],
-    )
+    at = FieldPath(obj, ("metadata", "annotations"))
+    keys = [key for key in annotations_of(obj) if key.startswith((ALPHA_PREFIX, PREFIX))]
     names = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
     for key in keys:
         if (name := key.partition("/")[2]) not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):

@@ -33,13 +33,8 @@ def release(obj: Object, scope: Scope) -> Iterator[Finding]:
             (n for n, other in siblings.items() if n < name_of(obj) and _content(other) == _content(obj)), ""
         ):
             message = f"it applies the same files to the same cluster as the Kustomization {twin}"
-            yield NOT_PLACED.failed(
-                "same-cluster",
-                at / "kubeConfig",
-                message,
-                "name the kubeconfig of the cluster that it is meant for",
-                "warning",
-            )
+            remedy = "name the kubeconfig of the cluster that it is meant for"
+            yield NOT_PLACED.failed("same-cluster", at / "kubeConfig", message, remedy, "warning")
 
 
 def _content(obj: Object) -> Object:

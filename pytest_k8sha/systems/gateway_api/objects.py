@@ -10,14 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.selectors import text
-from pytest_k8sha.extension import ApiError, Finding, Inconclusive, ObjectRef, selects
+from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
 from pytest_k8sha.rules.workloads.model import subject
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 GROUP = "gateway.networking.k8s.io"
 HOSTNAME_ROUTES = ("HTTPRoute", "GRPCRoute", "TLSRoute")

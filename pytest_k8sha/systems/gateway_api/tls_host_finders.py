@@ -34,9 +34,8 @@ def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost 
     yield from gateways.unreadable(*objects.PARENTS, *objects.HOSTNAME_ROUTES)
     for listener in gateways.routes_by_listener:
         if listener.passthrough:
-            yield Finding.skipped(
-                listener, "it passes TLS through; the backend has the certificate", about=listener.parent
-            )
+            reason = "it passes TLS through; the backend has the certificate"
+            yield Finding.skipped(listener, reason, about=listener.parent)
         elif listener.spec["protocol"] in {"HTTPS", "TLS"}:
             try:
                 yield from of_listener(gateways, listener)

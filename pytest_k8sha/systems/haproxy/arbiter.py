@@ -173,11 +173,9 @@ class Arbiter:
         since = self.health[to].well_since
         healthy_for = 0.0 if since is None else now - since
         required = self.rules.failback_after
-        return (
-            f"{to} has been healthy for {healthy_for:.0f} s, but {required:.0f} s are required"
-            if healthy_for < required
-            else ""
-        )
+        if healthy_for < required:
+            return f"{to} has been healthy for {healthy_for:.0f} s, but {required:.0f} s are required"
+        return ""
 
     def close(self) -> None:
         """Stops granting the write lease."""

@@ -231,12 +231,10 @@ class Gatekeeper:
         return Response(body=self._status())
 
     def _lease(self, request: dict[str, object]) -> Response:
-        member, term, level, nonce = (
-            str(request["member"]),
-            int(str(request["term"])),
-            request["level"],
-            str(request.get("word")),
-        )
+        member = str(request["member"])
+        term = int(str(request["term"]))
+        level = request["level"]
+        nonce = str(request.get("word"))
         with self._lock:
             arbiter = self._arbiter
             granted = arbiter.grant(member, term, level if isinstance(level, list) else [], clock.now(), nonce)

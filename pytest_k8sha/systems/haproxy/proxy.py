@@ -115,11 +115,6 @@ class Runtime:
 
 
 def _state(server: str, *, on: bool) -> list[str]:
-    return (
-        [f"set server {server} state ready"]
-        if on
-        else [
-            f"set server {server} state maint",
-            f"shutdown sessions server {server}",
-        ]
-    )
+    if on:
+        return [f"set server {server} state ready"]
+    return [f"set server {server} state maint", f"shutdown sessions server {server}"]

@@ -89,11 +89,7 @@ def example(*, out: Path) -> None:
             )
             for name, state in kept.items()
         }
-        with (
-            Interruption(stopped=stopped),
-            ExitStack() as stack,
-            console.working("starting the example") as progress,
-        ):
+        with Interruption(stopped=stopped), ExitStack() as stack, console.working("starting the example") as progress:
             environment = stack.enter_context(ExampleEnvironment(clusters, out.absolute()))
             progress("running; press Ctrl-C to stop")
             cluster_options = commands.options(cluster=[f"{name}={state.provider}" for name, state in kept.items()])

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import programs
-from pytest_k8sha.clusters.verbs.sources import CHART as CHART
+from pytest_k8sha.clusters.verbs.sources import CHART
 from pytest_k8sha.core import commands, yaml_io
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 

@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.extension import Finding, Fix, IngressController, RequestError, redact_text
-from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, controller_of
+from pytest_k8sha.extension import Finding, Fix, IngressController, RequestError, annotations_of, redact_text
+from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, Controllers, controller_of
 from pytest_k8sha.rules.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.rules.workloads.ingresses import Controllers
 
 _CONDITION = re.compile(r"error|timeout|denied|invalid_header|http_\d{3}|non_idempotent|off")
 NGINX = "ingress-nginx"
@@ -48,7 +47,7 @@ def _infer_settings(ingresses: Sequence[Object], controllers: Controllers) -> Co
     """Assumes that ingress-nginx serves an Ingress with its annotations, whatever the name of the class."""
     classes = dict(controllers.kinds)
     for ingress in ingresses:
-        annotations = ingress["metadata"].get("annotations") or {}
+        annotations = annotations_of(ingress)
         name = str(ingress["spec"].get("ingressClassName") or annotations.get(CLASS) or "")
         if name and any(key.startswith(f"{Nginx.prefix}/") for key in annotations):
             classes.setdefault(name, {"metadata": {"name": name}, "spec": {"controller": CLASS_BY_DEFAULT}})
@@ -88,7 +87,7 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     nginx: Nginx | None = controllers.nginx.get(controller_of(ingress, controllers.kinds))
     if nginx is None:
         return None
-    annotations, config = ingress["metadata"].get("annotations") or {}, nginx.settings or {}
+    annotations, config = annotations_of(ingress), nginx.settings or {}
     if annotations.get(f"{nginx.prefix}/canary") == "true":
         return Finding.skipped(ingress, "a canary uses the settings of its main Ingress")
 

@@ -102,13 +102,8 @@ def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
     for namespace, in_use in sorted(modes.items()):
         weak = {mode for mode in in_use if not mode.startswith("STRICT")}
         observation = f"the mTLS mode of its pods is {', '.join(sorted(weak or in_use))}"
-        judge.that(
-            not weak,
-            ObjectRef.for_namespace(namespace),
-            seen=observation,
-            code="plaintext-accepted",
-            namespace=namespace,
-        )
+        ref = ObjectRef.for_namespace(namespace)
+        judge.that(not weak, ref, seen=observation, code="plaintext-accepted", namespace=namespace)
 
 
 def _is_member(pod: Object) -> bool:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import yaml
 
-from pytest_k8sha.extension import NotEvaluated, labels_of, name_of, selects
+from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, selects
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
@@ -24,14 +24,13 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
 from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
-from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, RuleReader
+from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
     from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.network.reachability import Workload
-    from pytest_k8sha.systems.istio.policy_rules import Filter
 
 GROUP = "security.istio.io"
 ROOT_NAMESPACES = ("istio-system", "istio-config", "aks-istio-system")
@@ -108,7 +107,7 @@ def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
 
 
 def is_enforced(obj: Object) -> bool:
-    dry_run = str((obj["metadata"].get("annotations") or {}).get("istio.io/dry-run")).lower() in {"true", "t", "1"}
+    dry_run = str(annotations_of(obj).get("istio.io/dry-run")).lower() in {"true", "t", "1"}
     return not dry_run and _spec(obj).get("action") != "AUDIT"
 
 
@@ -153,7 +152,7 @@ class Istio(Mesh):
         yield from (Comparison(Variable("target", "label", key), "exists") for key in (*keys, WAYPOINT))
 
     def proxy(self, pod: Object) -> Proxy | None:
-        annotations = (pod.get("metadata") or {}).get("annotations") or {}
+        annotations = annotations_of(pod)
         container = next((each for each in containers(pod) if each["name"] == "istio-proxy"), None)
         if container is None:
             return Proxy("ambient") if annotations.get("ambient.istio.io/redirection") == "enabled" else None

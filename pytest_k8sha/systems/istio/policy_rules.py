@@ -140,11 +140,9 @@ def _pattern(variable: Variable, value: str) -> Comparison:
         return Comparison(variable, "exists")
     if value.startswith("*"):
         return Comparison(variable, "ends with", (value[1:],))
-    return (
-        Comparison(variable, "starts with", (value[:-1],))
-        if value.endswith("*")
-        else Comparison(variable, "in", (value,))
-    )
+    if value.endswith("*"):
+        return Comparison(variable, "starts with", (value[:-1],))
+    return Comparison(variable, "in", (value,))
 
 
 def _principal(value: str, trust_domains: Sequence[str], namespace: str) -> Condition:

@@ -9,15 +9,7 @@ from pytest_k8sha.extension import Cause, NotEvaluated, check, value_at
 from pytest_k8sha.rules.lint.guest_rules import UNUSABLE, at, judge_objects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
-from pytest_k8sha.systems.kamaji import GROUP
-from pytest_k8sha.systems.kamaji.lint_rules import (
-    AVAILABILITY,
-    CONTROL_PLANE,
-    ISOLATION,
-    REPLICAS,
-    find_store,
-    store_of,
-)
+from pytest_k8sha.systems.kamaji import GROUP, lint_rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
@@ -26,7 +18,7 @@ STATE = "status.kubernetesResources.version.status"
 
 
 def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
-    replicas, location = value_at(control_plane, REPLICAS), at(control_plane, "status")
+    replicas, location = value_at(control_plane, lint_rules.REPLICAS), at(control_plane, "status")
     if replicas == 0:
         raise NotEvaluated("it is scaled to zero")
     state = value_at(control_plane, STATE) or "missing"
@@ -34,8 +26,8 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     if state != "Ready" or ready < (replicas or 2):
         message = f"its status is {state}, and {ready} of {replicas or 2} replicas are ready"
         yield UNUSABLE.failed("not-ready", location, message, "read the logs of its pods and of Kamaji")
-    name = store_of(control_plane)
-    store = find_store(scope, name)
+    name = lint_rules.store_of(control_plane)
+    store = lint_rules.find_store(scope, name)
     if name and (store is None or value_at(store, "status.ready") is False):
         message = f"its DataStore {name} {'is not ready' if store else 'does not exist'}"
         yield UNUSABLE.failed("not-ready:DataStore", location, message, "restore the DataStore and its Secrets")
@@ -53,7 +45,7 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     causes=[Cause("kamaji-data-exposed", "exposed", "{object} {exposes|expose} the data of a guest cluster")],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
-    judge_objects(judge, cluster, ISOLATION)
+    judge_objects(judge, cluster, lint_rules.ISOLATION)
 
 
 @check(
@@ -71,7 +63,7 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:
-    judge_objects(judge, cluster, AVAILABILITY, {CONTROL_PLANE: [_status]})
+    judge_objects(judge, cluster, lint_rules.AVAILABILITY, {lint_rules.CONTROL_PLANE: [_status]})
 
 
 CHECKS = [check_isolation, check_availability]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import EnvironmentFailure, GuestModel, value_at
@@ -10,8 +10,6 @@ from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.systems.kamaji import GROUP, SYSTEM
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 

@@ -159,14 +159,8 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
                 remedy = "if its workloads may move, set tolerationSeconds in spec.placement.clusterTolerations"
                 judge.bad(policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace)
             continue
-        judge.that(
-            bool(evicting),
-            policy,
-            seen=f"{'a' if evicting else 'no'} ClusterTaintPolicy adds a NoExecute taint",
-            remedy=REMEDY,
-            code="no-eviction",
-            namespace=namespace,
-        )
+        observation = f"{'a' if evicting else 'no'} ClusterTaintPolicy adds a NoExecute taint"
+        judge.that(bool(evicting), policy, seen=observation, remedy=REMEDY, code="no-eviction", namespace=namespace)
 
 
 CHECKS = [check_policies, check_status, check_eviction]

@@ -3,15 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
-from pytest_k8sha.extension import HubEngine, NotEvaluated, name_of, nonce
+from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, hub_object
+from pytest_k8sha.extension import HubEngine, NotEvaluated, Object, name_of, nonce
 from pytest_k8sha.systems.karmada.failover import REMEDY
-
-if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
-    from pytest_k8sha.extension import Object
 
 POLICY, SERVICES = "policy.karmada.io/v1alpha1", "multicluster.x-k8s.io"
 KEEP_ON_HUB = "namespace.karmada.io/skip-auto-propagation"
@@ -99,10 +94,8 @@ class Karmada(HubEngine):
             for cluster in placement.clusters
             if (patch := placement.patch(obj, cluster))
         ]
-        spec, name = (
-            {"resourceSelectors": [_reference(obj)], "overrideRules": rules},
-            f"{name_of(obj)}-{obj['kind'].lower()}",
-        )
+        spec = {"resourceSelectors": [_reference(obj)], "overrideRules": rules}
+        name = f"{name_of(obj)}-{obj['kind'].lower()}"
         return [hub_object(POLICY, "OverridePolicy", name, self.namespace, spec)] if rules else []
 
 

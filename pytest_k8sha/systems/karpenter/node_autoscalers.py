@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from functools import cached_property
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Finding, NodeAutoscaler
-from pytest_k8sha.rules.workloads.model import HOST
+from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, labels_of
+from pytest_k8sha.rules.workloads.model import HOST, Workload
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.systems.karpenter.node_pools import (
     DISRUPTED,
@@ -18,10 +17,6 @@ from pytest_k8sha.systems.karpenter.node_pools import (
     NodePool,
     is_initializing,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
-    from pytest_k8sha.rules.workloads.model import Workload
 
 USUAL_ZONES = 3
 """A cluster with nodes in this many zones is assumed to use all zones that its NodePools can use."""
@@ -70,10 +65,8 @@ class Karpenter(NodeAutoscaler):
                     "Karpenter never finishes draining their nodes, although kubectl drain would"
                 ),
                 rule="Karpenter can drain the nodes that it manages",
-                remedy=(
-                    "if the pods may be evicted, replace the annotation with a PodDisruptionBudget; otherwise move "
-                    "them yourself before their nodes expire or drift"
-                ),
+                remedy="if the pods may be evicted, replace the annotation with a PodDisruptionBudget; otherwise move "
+                "them yourself before their nodes expire or drift",
                 code="do-not-disrupt",
             )
         elif protected and self.autoscalers.forbidden:
@@ -96,7 +89,7 @@ class Karpenter(NodeAutoscaler):
         return {
             node["metadata"]["name"]: f"NodePool {name}"
             for node in (*self.inventory.nodes, *self.inventory.resting)
-            if (name := (node["metadata"].get("labels") or {}).get(NODE_POOL))
+            if (name := labels_of(node).get(NODE_POOL))
         }
 
     @cached_property

@@ -8,7 +8,7 @@ from fractions import Fraction
 from typing import Any
 
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.extension import condition
+from pytest_k8sha.extension import condition, is_being_deleted, labels_of
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.taints import admits
 
@@ -51,7 +51,7 @@ class NodePool:
         """Returns why the pool cannot add a node for a pod spec, or an empty string if it can."""
         if self._spec.get("replicas") is not None:
             return "has a fixed number of nodes"
-        if self.obj["metadata"].get("deletionTimestamp") or condition(self.obj, "Ready").get("status") == "False":
+        if is_being_deleted(self.obj) or condition(self.obj, "Ready").get("status") == "False":
             return "is not ready"
         if not admits({"spec": self.node_spec}, pod.get("tolerations") or []):
             return "has a taint that the pods do not tolerate"
@@ -106,10 +106,7 @@ class NodePool:
         return True
 
     def _requirements(self, key: str) -> list[Mapping[str, Any]]:
-        labels = {
-            **((self._template.get("metadata") or {}).get("labels") or {}),
-            NODE_POOL: self.obj["metadata"]["name"],
-        }
+        labels = {**labels_of(self._template), NODE_POOL: self.obj["metadata"]["name"]}
         listed = [r for r in self.node_spec.get("requirements") or [] if r.get("key") == key]
         return [*listed, {"key": key, "operator": "In", "values": [labels[key]]}] if key in labels else listed
 
@@ -124,7 +121,7 @@ class NodePool:
 
 def is_initializing(node: Mapping[str, Any]) -> bool:
     """Whether Karpenter created the node and has not yet seen it ready."""
-    labels = node["metadata"].get("labels") or {}
+    labels = labels_of(node)
     return NODE_POOL in labels and INITIALIZED not in labels
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,8 +11,6 @@ from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.systems.kcp import SYSTEM, WORKSPACE
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.spec import PersonaOrder
     from pytest_k8sha.extension import TenantOrder
     from pytest_k8sha.rules.tenancy.guests.model import Guest

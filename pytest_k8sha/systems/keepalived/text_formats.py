@@ -193,10 +193,8 @@ def _syntax(instance: Instance) -> Iterator[Finding]:
         message = (
             f"Keepalived uses only the first {PASSWORD_LENGTH} characters of auth_pass, and sends them in plaintext"
         )
-        line, remedy = (
-            block.line_of("authentication"),
-            "shorten it to these characters, and restrict VRRP with a firewall",
-        )
+        line = block.line_of("authentication")
+        remedy = "shorten it to these characters, and restrict VRRP with a firewall"
         yield instance.mistake(PASSWORD, "password-truncated", line, message, remedy)
 
 

@@ -99,7 +99,6 @@ class Engine:
 
     @cached_property
     def info(self) -> dict[str, Any]:
-        """The engine's ``info`` output."""
         answer: dict[str, Any] = json.loads(self.run("info", "--format", "{{json .}}", timeout=_ANSWER).stdout)
         return answer
 

@@ -8,13 +8,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import wait
 from pytest_k8sha.extension import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
-from pytest_k8sha.systems.kind.engine import CONTROL_PLANE
+from pytest_k8sha.systems.kind.engine import CONTROL_PLANE, Engine, NodeContainer
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 from pytest_k8sha.systems.kind.partitions import Partitions
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Address
-    from pytest_k8sha.systems.kind.engine import Engine, NodeContainer
 
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 

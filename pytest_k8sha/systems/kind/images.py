@@ -13,8 +13,6 @@ from pytest_k8sha.systems.kind.image_names import full_name
 if TYPE_CHECKING:
     from pytest_k8sha.systems.kind.command import Kind
 
-__all__ = ["Images", "full_name"]
-
 _LIST = 30.0
 _PULL = 180.0
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
+from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Faults, Prerequisite, Request
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.core import clock, files, processes, wait
 from pytest_k8sha.core.errors import ProgramFailed, StartFailed
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.providers.base import Faults, Prerequisite, Request
     from pytest_k8sha.extension import Object
 
 MARK_FILE = "kind.json"
@@ -401,6 +400,3 @@ def _remove(kind: Kind, cluster: str, kubeconfig: Path, *, half: bool) -> None:
         except EnvironmentFailure:
             continue  # what it left is removed below, and what remains then is reported
     kind.engine.remove(cluster, settle=half)
-
-
-__all__ = ["KindProvider"]

@@ -33,10 +33,8 @@ def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
     yield from _ranges(configuration, scope)
     yield from _members(configuration)
     for component in ("apiServer", "controllerManager", "scheduler"):
-        at, arguments = (
-            FieldPath(configuration, (component, "extraArgs")),
-            value_at(configuration, f"{component}.extraArgs"),
-        )
+        at = FieldPath(configuration, (component, "extraArgs"))
+        arguments = value_at(configuration, f"{component}.extraArgs")
         version = configuration["apiVersion"].rpartition("/")[2]
         if arguments and isinstance(arguments, list) == (version < "v1beta4" and version != "v1"):
             form = "a mapping" if isinstance(arguments, list) else "a list of name and value"

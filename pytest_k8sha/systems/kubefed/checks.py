@@ -40,11 +40,8 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     elif value_at(obj, "status.observedGeneration") not in {None, obj["metadata"].get("generation")}:
         raise NoStatus("its status describes an earlier generation")
     elif not states:
-        yield Problem(
-            "it is in no cluster",
-            "no-cluster",
-            remedy="make its placement and that of its FederatedNamespace select a common cluster",
-        )
+        remedy = "make its placement and that of its FederatedNamespace select a common cluster"
+        yield Problem("it is in no cluster", "no-cluster", remedy=remedy)
 
 
 @check(

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
-from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
-from pytest_k8sha.extension import HubEngine, annotations_of, name_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, hub_object
+from pytest_k8sha.extension import HubEngine, Object, annotations_of, name_of
 
 TYPES = "types.kubefed.io/v1beta1"
+_SCHEDULING = "scheduling.kubefed.io/v1alpha1"
 
 
 class KubeFed(HubEngine):
@@ -48,13 +45,7 @@ class KubeFed(HubEngine):
                     "clusters": weights,
                 }
                 manifests.append(
-                    hub_object(
-                        "scheduling.kubefed.io/v1alpha1",
-                        "ReplicaSchedulingPreference",
-                        name,
-                        self.namespace,
-                        preference,
-                    )
+                    hub_object(_SCHEDULING, "ReplicaSchedulingPreference", name, self.namespace, preference)
                 )
             else:
                 spec |= {"placement": self._placement(placement.clusters), "overrides": self._overrides(obj, placement)}

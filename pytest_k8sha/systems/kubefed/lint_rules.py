@@ -125,12 +125,8 @@ def _applies(target: Object, step: Step) -> bool:
 def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at, namespace = obj["spec"], FieldPath(obj, ("spec",)), obj["metadata"]["namespace"]
     if (kind := spec["targetKind"]) not in SCALABLE:
-        yield REJECTED.failed(
-            "wrong-target-kind",
-            at / "targetKind",
-            f"KubeFed does not schedule a {kind}",
-            f"write {' or '.join(SCALABLE)}",
-        )
+        message = f"KubeFed does not schedule a {kind}"
+        yield REJECTED.failed("wrong-target-kind", at / "targetKind", message, f"write {' or '.join(SCALABLE)}")
         return
     yield from _division(spec, at)
     targets = scope.by_name(TYPES, kind, namespace)

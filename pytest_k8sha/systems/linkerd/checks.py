@@ -163,10 +163,8 @@ def mirror_failures(link: Object) -> Iterator[Problem]:
     ):
         for condition in (each for each in entry.get("conditions") or () if each["status"] == "False"):
             name = f"{entry['remoteRef']['namespace']}/{entry['remoteRef']['name']}"
-            yield Problem(
-                f"Service {name} is not mirrored: {redact_text(condition['message'])}",
-                f"not-mirrored:{condition['reason']}",
-            )
+            message = f"Service {name} is not mirrored: {redact_text(condition['message'])}"
+            yield Problem(message, f"not-mirrored:{condition['reason']}")
 
 
 def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool) -> None:

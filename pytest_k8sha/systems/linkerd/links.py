@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.units import duration
-from pytest_k8sha.extension import FieldPath, Rule, labels_of, lint_rule, value_at
+from pytest_k8sha.extension import FieldPath, Rule, annotations_of, labels_of, lint_rule, value_at
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def _selects(selector: Object | None) -> bool:
 
 @lint_rule(NOT_MIRRORED, kinds=[("", "Service")])
 def export_mistakes(service: Object, _: Scope) -> Iterator[Finding]:
-    annotations = service["metadata"].get("annotations") or {}
+    annotations = annotations_of(service)
     for key in (key for key in (EXPORTED, FEDERATED) if key in annotations and key not in labels_of(service)):
         message = f"{key} is an annotation, but Links select Services by label, so the Service is not exported"
         at = FieldPath(service, ("metadata", "annotations", key))

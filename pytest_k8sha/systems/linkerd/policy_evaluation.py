@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
-from pytest_k8sha.extension import NotEvaluated, labels_of, name_of, redact_text
+from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, redact_text
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
@@ -138,7 +138,7 @@ class Linkerd(Mesh):
         return replace(proxy, skipped_subnets=subnets, skips_ipv6="--ipv6=false" in arguments)
 
     def _configured(self, obj: Object, injected_policy: str = "", skipped: Sequence[str] = ()) -> Proxy:
-        annotations = obj["metadata"].get("annotations") or {}
+        annotations = annotations_of(obj)
         policy = annotations.get(DEFAULT_POLICY) or self._settings.default_policy or injected_policy
         return Proxy(
             policy or "all-unauthenticated",
@@ -156,7 +156,7 @@ class Linkerd(Mesh):
             return InboundProxy((allow_all(why, default=True),), exists=False) if servers else None
         if not (servers or proxy.identity_ports) and proxy.default_policy in {"all-unauthenticated", "audit"}:
             return None
-        injection = (namespace["metadata"].get("annotations") or {}).get("linkerd.io/inject")
+        injection = annotations_of(namespace).get("linkerd.io/inject")
         if not target.count and injection not in {"enabled", "ingress"}:
             names = ", ".join(server.steps[-1].why for server in servers[:3])
             doubt = Unknown(f"{names} for a new pod, which may get no proxy")
@@ -176,11 +176,9 @@ class Linkerd(Mesh):
     def _access(self, policy: str) -> Condition:
         scope, _, clients = policy.partition("-")
         if scope not in {"all", "cluster"} or clients not in {"authenticated", "unauthenticated"}:
-            return (
-                policy == "audit"
-                if policy in {"audit", "deny"}
-                else Unknown(f"the Linkerd policy {redact_text(policy, 'value')!r}")
-            )
+            if policy in {"audit", "deny"}:
+                return policy == "audit"
+            return Unknown(f"the Linkerd policy {redact_text(policy, 'value')!r}")
         networks = scope == "all" or within("source", map(str.strip, self._settings.networks.split(",")))
         return all_of([networks, clients == "unauthenticated" or self.member])
 

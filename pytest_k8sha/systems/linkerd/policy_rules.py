@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, Rule, lint_rule, name_of, redact_text, value_at
+from pytest_k8sha.extension import FieldPath, Rule, annotations_of, lint_rule, name_of, redact_text, value_at
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
@@ -91,10 +91,8 @@ def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
     target, references = spec["targetRef"], spec.get("requiredAuthenticationRefs")
     yield from _unsupported(target, at / "targetRef", TARGETS)
     if referenced_kind(target, TARGETS) == TARGETS[0] and target["name"] != policy["metadata"]["namespace"]:
-        message, remedy = (
-            f"it targets the namespace {target['name']}, which is not its own",
-            "create it in that namespace",
-        )
+        message = f"it targets the namespace {target['name']}, which is not its own"
+        remedy = "create it in that namespace"
         yield REJECTED.failed("other-namespace", at / "targetRef" / "name", message, remedy)
     at /= "requiredAuthenticationRefs"
     if references is None:
@@ -144,15 +142,13 @@ def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     for key, values in ANNOTATIONS.items():
         if key in annotations:
             if annotations[key] not in (*values, "") and "$" not in str(annotations[key]):
-                message, remedy = (
-                    f"{key} cannot be {redact_text(annotations[key], 'value')}",
-                    f"use one of: {', '.join(values)}",
-                )
+                message = f"{key} cannot be {redact_text(annotations[key], 'value')}"
+                remedy = f"use one of: {', '.join(values)}"
                 yield IGNORED_SETTING.failed(f"invalid-value:{key}", at / "annotations" / key, message, remedy)
         elif key in (metadata.get("labels") or {}):
             message = f"{key} is a label, but Linkerd reads it only as an annotation"
             yield IGNORED_SETTING.failed(f"label:{key}", at / "labels" / key, message, "move it to annotations")
-        elif path and key in (obj["metadata"].get("annotations") or {}):
+        elif path and key in annotations_of(obj):
             message = f"{key} is on the {obj['kind']} {name_of(obj)}, but Linkerd reads it from the pods"
             outside = FieldPath(obj, ("metadata", "annotations", key))
             remedy = "move it to spec.template.metadata.annotations"

@@ -92,12 +92,8 @@ def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
     ]
     for location, text in (*durations, (at / "retryBudget" / "ttl", value_at(spec, "retryBudget.ttl"))):
         if text and duration(str(text)) is None:
-            yield REJECTED.failed(
-                "invalid-duration",
-                location,
-                f"{redact_text(text, 'value')} is not a duration",
-                "add a unit, as in 300ms",
-            )
+            message = f"{redact_text(text, 'value')} is not a duration"
+            yield REJECTED.failed("invalid-duration", location, message, "add a unit, as in 300ms")
     at = FieldPath(profile, ("metadata", "name"))
     if "." not in name or name.endswith(".svc"):
         message = "its name is not the full DNS name of a Service, so no proxy uses it"

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, Problem, resource_check
+from pytest_k8sha.extension import Cause, Object, Problem, resource_check
 from pytest_k8sha.rules.workloads.resource_checks import combine
 from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.fixes import fix_replicas
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 
 def _volume_problems(volume: Object) -> Iterator[str]:

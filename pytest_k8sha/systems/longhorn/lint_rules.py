@@ -54,13 +54,8 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
             settings.append((match[1], match[2], (at / SETTINGS_KEY).at_line(number)))
     for name, value, location in settings:
         if value and name in REPLACED:
-            yield IGNORED.failed(
-                f"removed-setting:{name}",
-                location,
-                f"Longhorn 1.10 and later have no setting {name}",
-                f"use {REPLACED[name]}",
-                "warning",
-            )
+            message = f"Longhorn 1.10 and later have no setting {name}"
+            yield IGNORED.failed(f"removed-setting:{name}", location, message, f"use {REPLACED[name]}", "warning")
         elif re.fullmatch(r"[a-z0-9]+([A-Z]\w*)", name):
             remedy = "write the name of the setting, in lower case with hyphens, and not that of the Helm value"
             yield IGNORED.failed(f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy)
@@ -75,13 +70,8 @@ def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
     at = FieldPath(storage_class, ("parameters",))
     for name, value in (storage_class.get("parameters") or {}).items():
         if name not in PARAMETERS and (near := get_close_matches(name, PARAMETERS, n=1, cutoff=0.88)):
-            yield IGNORED.failed(
-                f"unknown-parameter:{name}",
-                at / name,
-                f"Longhorn ignores the parameter {name}",
-                f"write {near[0]}",
-                "warning",
-            )
+            message = f"Longhorn ignores the parameter {name}"
+            yield IGNORED.failed(f"unknown-parameter:{name}", at / name, message, f"write {near[0]}", "warning")
         elif (name, value) == ("replicaSoftAntiAffinity", "enabled"):
             yield STORAGE.failed("replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled")
     if storage_class["metadata"]["name"] == "longhorn" and _has_settings(scope):

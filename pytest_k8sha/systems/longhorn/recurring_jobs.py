@@ -57,10 +57,8 @@ JOB, GROUP, ENABLED = "recurring-job.longhorn.io/", "recurring-job-group.longhor
     "A Longhorn recurring job backs up or snapshots every volume, and backups are on schedule",
     severity="high",
     impact="observe",
-    why=(
-        "Replicas are not a backup: deleted data is gone from all of them. A volume with its own job leaves the "
-        "default job group without a warning."
-    ),
+    why="Replicas are not a backup: deleted data is gone from all of them. A volume with its own job leaves the "
+    "default job group without a warning.",
     remedy="Give the volume the label of a job, or of a group, that makes backups.",
     controls=BACKUP_CONTROLS,
     requires=["kind:recurringjobs.longhorn.io"],
@@ -188,13 +186,8 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
     if status.get("restoreRequired"):
         return Finding.skipped(volume, "it is being restored from a backup, and no job runs for it")
     if status.get("robustness") == "faulted":
-        return Finding.failed(
-            volume,
-            "it is faulted, and no job runs for it",
-            rule=RULE,
-            remedy="salvage a replica, or restore the volume from its last backup",
-            code="faulted",
-        )
+        remedy = "salvage a replica, or restore the volume from its last backup"
+        return Finding.failed(volume, "it is faulted, and no job runs for it", rule=RULE, remedy=remedy, code="faulted")
     labels = _labels(volume)
     jobs = [job for job in backup_jobs if _runs_for(job, volume, labels)]
     tasks = ", ".join(f"{job['spec']['task']} by {job['metadata']['name']}" for job in jobs)
@@ -208,10 +201,8 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
         volume,
         tasks or f"no backup or snapshot job matches {listed}",
         rule=RULE,
-        remedy=(
-            "create a RecurringJob with task: backup and groups: [default]; a volume with labels of other jobs or "
-            f"groups is not in that group automatically, and needs {GROUP}default={ENABLED} too"
-        ),
+        remedy="create a RecurringJob with task: backup and groups: [default]; a volume with labels of other jobs or "
+        f"groups is not in that group automatically, and needs {GROUP}default={ENABLED} too",
         code="no-recurring-job",
     )
 
@@ -219,7 +210,7 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
 def _labels(volume: Object) -> dict[str, str]:
     """Returns the labels that assign jobs to a volume. Longhorn puts a volume without any into the group ``default``
     (``FixupRecurringJob`` in ``datastore/longhorn.go``)."""
-    labels = volume["metadata"].get("labels") or {}
+    labels = labels_of(volume)
     return {k: v for k, v in labels.items() if k.startswith((JOB, GROUP))} or {f"{GROUP}default": ENABLED}
 
 

@@ -240,10 +240,8 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
 
 def _listed(service_import: Object) -> list[str]:
     """Returns the clusters that an import lists. Some versions of the API keep them outside the status."""
-    return [
-        str(c["cluster"])
-        for c in (service_import.get("status") or {}).get("clusters") or service_import.get("clusters") or []
-    ]
+    entries = (service_import.get("status") or {}).get("clusters") or service_import.get("clusters") or []
+    return [str(entry["cluster"]) for entry in entries]
 
 
 def _names(survey: FleetServices, plan: Plan) -> Mapping[str, str]:
@@ -262,10 +260,8 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subje
                 exporting.setdefault(service, set()).add(member.id)
     imported = {service for member in survey.members.values() for service in member.imports}
     for service in sorted(set(exporting) - imported):
-        yield (
-            _Subject("ServiceImport", service),
-            f"exists in no cluster, although {', '.join(sorted(exporting[service]))} exports it",
-        )
+        exporters = ", ".join(sorted(exporting[service]))
+        yield _Subject("ServiceImport", service), f"exists in no cluster, although {exporters} exports it"
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
             listed = _listed(service_import)

@@ -97,12 +97,8 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
         try:
             ip_address(address)
         except ValueError:
-            yield POOL.failed(
-                "invalid-address",
-                at,
-                f"{redact_text(address, 'value')!r} is not an IP address",
-                "write it without a prefix length",
-            )
+            message = f"{redact_text(address, 'value')!r} is not an IP address"
+            yield POOL.failed("invalid-address", at, message, "write it without a prefix length")
             continue
         if candidates and not any(_contains(candidate, address) for candidate in candidates):
             message = f"it requests {address}, which is not in the pool {' or '.join(map(name_of, candidates))}"

@@ -11,13 +11,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.extension import Inconclusive, Outcome, Record, RequestError, WaitTimeout, eventually, nonce
 from pytest_k8sha.suites.availability.store_server_loss import REQUEST_TIMEOUT
-from pytest_k8sha.systems.minio.client import ALIAS
-from pytest_k8sha.systems.minio.discovery import discover
+from pytest_k8sha.systems.minio.client import ALIAS, Client
+from pytest_k8sha.systems.minio.discovery import Minio, discover
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, ObjectRef
-    from pytest_k8sha.systems.minio.client import Client
-    from pytest_k8sha.systems.minio.discovery import Minio
 
 UNDO_NAME = "minio-bucket"
 _BATCH, _MAX_ERRORS = 200, 3

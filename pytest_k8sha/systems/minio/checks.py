@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, Problem, resource_check
+from pytest_k8sha.extension import Cause, Object, Problem, resource_check
 from pytest_k8sha.rules.workloads.resource_checks import combine
 from pytest_k8sha.suites.availability.storage import REDUNDANCY_CONTROLS, Storage
 from pytest_k8sha.systems.minio.server_loss import check_server_loss
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 MIN_SERVERS = 4
 """Servers per pool. With four, an erasure set still accepts writes after losing one."""

@@ -48,10 +48,8 @@ class Layout:
         counts = [(drives.total() - sum(drives[name] for name in lost), drives.total()) for drives in self.sets]
         online, total = min(counts, key=lambda count: count[0] - self.quorum(count[1], operation))
         needed = self.quorum(total, operation)
-        return (
-            online >= needed,
-            f"{online} of {total} drives were online, and {operation} need {needed} (EC:{self.parity})",
-        )
+        explanation = f"{online} of {total} drives were online, and {operation} need {needed} (EC:{self.parity})"
+        return online >= needed, explanation
 
     def victims(self) -> list[str]:
         """Returns up to two servers of one erasure set, those with the most drives in it. One server is left over."""

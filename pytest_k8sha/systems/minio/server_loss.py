@@ -13,12 +13,11 @@ from pytest_k8sha.rules.workloads.pod_access import temporary_volume
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 from pytest_k8sha.suites.availability.store_server_loss import RESTART_TIMEOUT, Remedies, ServerLossTrial
 from pytest_k8sha.systems.minio.bucket import temporary_bucket
-from pytest_k8sha.systems.minio.discovery import discover
+from pytest_k8sha.systems.minio.discovery import Minio, discover
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.systems.minio.discovery import Minio
 
 REMEDIES = Remedies(
     quorum="deploy a new MinIO with four or more servers in one `minio server http://HOST-{0...3}/data` command, each "

@@ -10,10 +10,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table, sample_width
 from pytest_k8sha.extension import Inconclusive, SqlRefused
 from pytest_k8sha.systems.mongodb.replica_set import seconds
-from pytest_k8sha.systems.mongodb.session import DATABASE
+from pytest_k8sha.systems.mongodb.session import DATABASE, MongoSession
 
 if TYPE_CHECKING:
-    from pytest_k8sha.systems.mongodb.session import MongoSession
     from pytest_k8sha.systems.mongodb.transports import Document
 
 INTERNAL = frozenset({"admin", "config", "local", DATABASE})

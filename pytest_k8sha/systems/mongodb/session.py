@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from pytest_k8sha.core import clock
 from pytest_k8sha.disaster_recovery.databases.client_session import RECONNECT_DELAY
-from pytest_k8sha.extension import Inconclusive, Record, SqlRefused, Status
+from pytest_k8sha.extension import Inconclusive, Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.mongodb import replica_set
-from pytest_k8sha.systems.mongodb.transports import open_transport
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Replication, Server
-    from pytest_k8sha.systems.mongodb.transports import Document, Transport
+from pytest_k8sha.systems.mongodb.transports import Document, Transport, open_transport
 
 DATABASE = "k8sha"
 """Holds the test collections. It disappears with the last of them."""

@@ -5,15 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Image, LintRules, lint_rule
+from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule
 from pytest_k8sha.rules.lint.containers.servers import has_unseen_init_scripts
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, server_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Container, Finding
 
 RENAMED = {"mysql": "mariadb", "mysqladmin": "mariadb-admin", "mysqldump": "mariadb-dump", "mysqld": "mariadbd"}
 """The names that MariaDB's image has dropped since 11.0."""
@@ -82,12 +78,7 @@ _SERVER = Server(
     config_paths=("/etc/mysql", "/etc/my.cnf", "/etc/my.cnf.d", "/usr/etc"),
     replication="server.id|wsrep|replica|(master|source)_host|ndb",
 )
-_IMAGE = Image(
-    repositories=(),
-    programs=PROGRAMS,
-    variables=r"M\w+_(MAJOR|VERSION)",
-    server=_SERVER,
-)
+_IMAGE = Image(repositories=(), programs=PROGRAMS, variables=r"M\w+_(MAJOR|VERSION)", server=_SERVER)
 _IMAGES = (
     replace(_IMAGE, repositories=("mysql",), programs=(*RENAMED,), lacks=_mysql_lacks),
     replace(

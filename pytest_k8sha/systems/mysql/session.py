@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Inconclusive, Record, SqlRefused
+from pytest_k8sha.extension import Inconclusive, Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.mysql.client import CONNECT, MysqlClient
 from pytest_k8sha.systems.mysql.state import State, current_name
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Replication, Server, Status
 
 _VARIABLES = (
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'hostname', 'server_uuid', 'read_only', 'binlog_format', "

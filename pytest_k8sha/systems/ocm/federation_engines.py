@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from pytest_k8sha.disaster_recovery.multicluster.engines import customize_for_cluster
-from pytest_k8sha.disaster_recovery.multicluster.hub import hub_object
-from pytest_k8sha.extension import HubEngine, name_of
+from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, hub_object
+from pytest_k8sha.extension import HubEngine, Object, name_of
 
-if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement
-    from pytest_k8sha.extension import Object
+_WORK = "work.open-cluster-management.io/v1"
 
 
 class OpenClusterManagement(HubEngine):
@@ -30,14 +28,9 @@ class OpenClusterManagement(HubEngine):
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
         works = []
         for cluster in placement.clusters:
-            spec = {
-                "workload": {"manifests": [customize_for_cluster(o, cluster, placement.overrides) for o in objects]}
-            }
-            works.append(
-                hub_object(
-                    "work.open-cluster-management.io/v1", "ManifestWork", self.namespace, self.id_of(cluster), spec
-                )
-            )
+            manifests = [customize_for_cluster(obj, cluster, placement.overrides) for obj in objects]
+            spec = {"workload": {"manifests": manifests}}
+            works.append(hub_object(_WORK, "ManifestWork", self.namespace, self.id_of(cluster), spec))
         return works
 
 

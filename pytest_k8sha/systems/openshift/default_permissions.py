@@ -85,7 +85,9 @@ def is_default(verb: str, resource: str, reason: str) -> bool:
 
 def grants_by_default(verb: str, resource: str, namespace: str, *, anonymous: bool) -> bool:
     """Returns whether a new cluster grants this to all users. Its rules also list each resource in the core group."""
-    defaults = _ANONYMOUS if anonymous else _SHARED if namespace == "openshift" else _AUTHENTICATED
+    defaults = _SHARED if namespace == "openshift" else _AUTHENTICATED
+    if anonymous:
+        defaults = _ANONYMOUS
     return any(
         verb in verbs and resource in {name, _OPENSHIFT_GROUP.sub("", name, 1)} for name, verbs in defaults.items()
     )

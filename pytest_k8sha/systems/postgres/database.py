@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -13,8 +13,8 @@ from pytest_k8sha.disaster_recovery.backup.databases.restorable import Restorabl
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Login
-from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, group_of
-from pytest_k8sha.extension import Engine
+from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT, PodDatabase, group_of
+from pytest_k8sha.extension import Engine, labels_of
 from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.systems.postgres.psql import TIMEOUT, Psql
@@ -23,11 +23,8 @@ from pytest_k8sha.systems.postgres.session import TIMELINE, PostgresSession
 from pytest_k8sha.systems.postgres.tables import read_server
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
-    from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
     from pytest_k8sha.extension import Cluster, Object, Outcome, Record, Replication, Server, Status
 
 
@@ -219,7 +216,7 @@ class PostgresOperator:
         for family in POSTGRES_FAMILIES:
             for pod in cluster.resource("v1", "Pod").list(labels=family.marks):
                 namespace = pod["metadata"]["namespace"]
-                labels = pod["metadata"].get("labels") or {}
+                labels = labels_of(pod)
                 name, citus_group = labels.get(family.group, ""), labels.get(CITUS, "")
                 if name and is_judged(namespace, namespaces):
                     server = family.container or str(pod["spec"]["containers"][0]["name"])

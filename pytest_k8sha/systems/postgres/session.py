@@ -6,14 +6,10 @@ from base64 import b64encode
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Replication, SqlRefused, Status
+from pytest_k8sha.extension import Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.faults.probes.stores import SqlStore
 from pytest_k8sha.systems.postgres.psql import Psql
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Record, Server
 
 TIMELINE = "substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
 """The current timeline, as eight hexadecimal digits. Each promotion starts a higher one, and a server writes to only

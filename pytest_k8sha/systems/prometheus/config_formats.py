@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
+from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Scope, formats_in, lint_rule
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 from pytest_k8sha.systems.prometheus.mistakes import (
     ALWAYS,
@@ -18,9 +17,6 @@ from pytest_k8sha.systems.prometheus.mistakes import (
     UNUSED,
     WRONG_DATA,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 _RULE_FILE = ConfigFormat(is_rule_file, invalid=INVALID_RULE, name="a rule file of Prometheus")
 _CONFIGURATION = ConfigFormat(is_configuration, invalid=INVALID_CONFIGURATION, name="prometheus.yml")

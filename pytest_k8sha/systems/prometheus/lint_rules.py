@@ -6,18 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import LintRules, lint_rule
-from pytest_k8sha.systems.prometheus import GROUP
-from pytest_k8sha.systems.prometheus.mistakes import (
-    ALWAYS,
-    EMPTY_LABEL,
-    INVALID_CONFIGURATION,
-    INVALID_RULE,
-    NEVER,
-    NOT_ANALYZED,
-    UNRELIABLE,
-    UNUSED,
-    WRONG_DATA,
-)
+from pytest_k8sha.systems.prometheus import GROUP, mistakes
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -26,15 +15,15 @@ _KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodM
 
 
 @lint_rule(
-    INVALID_RULE,
-    NEVER,
-    ALWAYS,
-    UNRELIABLE,
-    EMPTY_LABEL,
-    INVALID_CONFIGURATION,
-    WRONG_DATA,
-    UNUSED,
-    NOT_ANALYZED,
+    mistakes.INVALID_RULE,
+    mistakes.NEVER,
+    mistakes.ALWAYS,
+    mistakes.UNRELIABLE,
+    mistakes.EMPTY_LABEL,
+    mistakes.INVALID_CONFIGURATION,
+    mistakes.WRONG_DATA,
+    mistakes.UNUSED,
+    mistakes.NOT_ANALYZED,
     kinds=[(GROUP, kind) for kind in _KINDS],
 )
 def _mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:

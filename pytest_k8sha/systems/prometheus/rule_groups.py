@@ -13,11 +13,10 @@ from pytest_k8sha.systems.prometheus import alert_rules, exporters, fields, prom
 from pytest_k8sha.systems.prometheus.expression_rules import RATES, Analysis
 from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.mistakes import INVALID_RULE, NOT_ANALYZED, UNRELIABLE
-from pytest_k8sha.systems.prometheus.rule_context import context_of
+from pytest_k8sha.systems.prometheus.rule_context import RuleContext, context_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import FieldPath, Finding, Object, Scope
-    from pytest_k8sha.systems.prometheus.rule_context import RuleContext
 
 LOOKBACK = 300
 """Seconds for which a query still sees the last sample of a series."""
@@ -96,10 +95,8 @@ def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
                 remedy = "remove the backslash" if problem.startswith("\\") else "correct the template"
                 yield INVALID_RULE.failed("invalid-template", location, f"the template is invalid: {problem}", remedy)
             if not re.fullmatch(r"[A-Za-z_]\w*", key, re.ASCII):
-                message, remedy = (
-                    f"{key} is not a valid name before Prometheus 3",
-                    "use letters, digits and underscores",
-                )
+                message = f"{key} is not a valid name before Prometheus 3"
+                remedy = "use letters, digits and underscores"
                 yield INVALID_RULE.failed("label-name", location, message, remedy, "warning")
 
 

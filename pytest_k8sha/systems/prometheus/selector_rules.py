@@ -78,9 +78,8 @@ def mistakes_of(selector: VectorSelector, recorded: Collection[str], at: FieldPa
             yield NEVER.failed("unknown-label-value", at, message, f"use one of {', '.join(values)}")
         elif label in metric.lacks.split() or (label.startswith("label_") and name.startswith("kube_")):
             message = f"{text} matches nothing unless relabeling adds {label}: {name} has no such label"
-            remedy = (
-                f"use the label {label.removesuffix('_name')}"
-                if label in {"pod_name", "container_name"}
-                else f"join {name} with a metric that has {label}"
-            )
+            if label in {"pod_name", "container_name"}:
+                remedy = f"use the label {label.removesuffix('_name')}"
+            else:
+                remedy = f"join {name} with a metric that has {label}"
             yield NEVER.failed("unknown-label", at, message, remedy, "warning")

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Inconclusive, K8shaError, Record, Replication, SqlRefused, Status
+from pytest_k8sha.extension import Inconclusive, K8shaError, Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.slots import Shard
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Server
 
 WAIT_MILLISECONDS = 1000
 

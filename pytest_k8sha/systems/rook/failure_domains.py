@@ -5,14 +5,10 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Problem, labels_of, name_of, value_at
+from pytest_k8sha.extension import Object, Problem, labels_of, name_of, value_at
 from pytest_k8sha.rules.workloads.model import ZONE
 from pytest_k8sha.systems.rook.fixes import DAEMONS, LOCATION
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 DEVICE_CLASS = "device-class"
 """The label of an OSD pod with its CRUSH device class."""

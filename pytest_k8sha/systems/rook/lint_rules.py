@@ -22,13 +22,8 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
     at = FieldPath(cluster, ("spec",))
     if "pgHealthCheckTimeout" in (value_at(cluster, "spec.disruptionManagement") or {}):
         location = at / "disruptionManagement" / "pgHealthCheckTimeout"
-        yield IGNORED.failed(
-            "removed-setting:pgHealthCheckTimeout",
-            location,
-            "Rook no longer implements this field",
-            "remove it",
-            "note",
-        )
+        message = "Rook no longer implements this field"
+        yield IGNORED.failed("removed-setting:pgHealthCheckTimeout", location, message, "remove it", "note")
     version = re.search(r"ceph/ceph:v(\d+)", value_at(cluster, "spec.cephVersion.image") or "")
     if version and int(version[1]) < OLDEST_CEPH - 1:  # the release before that still runs under recent operators
         message = f"Rook 1.19 and later need at least Ceph {OLDEST_CEPH}, and do not start Ceph {version[1]}"

@@ -115,8 +115,7 @@ class Folder:
         except OSError as error:
             raise Inconclusive(f"the folder {self._path} cannot be read ({error.strerror})") from error
         reasons = dict.fromkeys(
-            ("encrypted", "versioned", "locked"),
-            f"unknown for a folder (mode {mode:03o}); set it to false in the plan",
+            ("encrypted", "versioned", "locked"), f"unknown for a folder (mode {mode:03o}); set it to false in the plan"
         )
         return Care(said=reasons)
 

@@ -17,12 +17,11 @@ from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP_STORAGE
 from pytest_k8sha.systems.s3 import object_lock
-from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Retention, opened
+from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Care, Item, Retention, opened
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
     from pytest_k8sha.extension import Judge
-    from pytest_k8sha.systems.s3.bucket import Care, Item
 
 DAY = 86400.0
 MEDIAN_WINDOW = 10
@@ -118,12 +117,8 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         plan = store.plan
         judge.measure(f"{plan.name}: clock of the store less ours", store.skew.hi, "s", store.skew.lo, store.skew.hi)
         if not store.items:
-            judge.bad(
-                plan.name,
-                seen="it holds no backup",
-                remedy="check whether the backup job runs, and where it writes",
-                code="no-backup",
-            )
+            remedy = "check whether the backup job runs, and where it writes"
+            judge.bad(plan.name, seen="it holds no backup", remedy=remedy, code="no-backup")
             continue
         if store.skew.off > plan.max_age:
             judge.unsure(
@@ -236,10 +231,8 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     severity="high",
     impact="observe",
     why="Ransomware attacks the backups first.",
-    remedy=(
-        "Enable default encryption, versioning and object lock for the bucket. Check first that the backup "
-        "program supports them, because object lock cannot be turned off again."
-    ),
+    remedy="Enable default encryption, versioning and object lock for the bucket. Check first that the backup "
+    "program supports them, because object lock cannot be turned off again.",
     controls=BACKUP_STORAGE,
     causes=[
         Cause(
@@ -270,23 +263,16 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             elif have is None:
                 judge.unsure(subject, detail)
             elif have and name == "locked" and care.held < plan.retention:
-                wanted_days = f"the plan keeps backups for {plan.retention / DAY:g} days"
-                judge.bad(
-                    subject,
-                    seen=f"{detail}, {wanted_days}",
-                    remedy="lock new objects for as long as they are kept",
-                    name=plan.name,
-                    code="lock-too-short",
-                )
+                observation = f"{detail}, the plan keeps backups for {plan.retention / DAY:g} days"
+                remedy = "lock new objects for as long as they are kept"
+                judge.bad(subject, seen=observation, remedy=remedy, name=plan.name, code="lock-too-short")
             else:
                 judge.that(
                     have,
                     subject,
                     seen=detail,
-                    remedy=(
-                        "enable it for the bucket; check first that the backup program supports it and can use the "
-                        "key, because object lock cannot be turned off again"
-                    ),
+                    remedy="enable it for the bucket; check first that the backup program supports it and can use the "
+                    "key, because object lock cannot be turned off again",
                     name=plan.name,
                     code=f"bucket-not:{name}",
                 )

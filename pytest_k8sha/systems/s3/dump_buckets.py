@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import StoredFile
-from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
+from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, ObjectStorePlan
 from pytest_k8sha.extension import Inconclusive
 from pytest_k8sha.systems.s3.bucket import S3
-
-if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 
 CHUNK_BYTES = 1 << 18
 

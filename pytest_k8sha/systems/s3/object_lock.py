@@ -7,12 +7,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.systems.s3.bucket import Retention
+from pytest_k8sha.systems.s3.bucket import Care, Item, Retention
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
     from pytest_k8sha.extension import Judge
-    from pytest_k8sha.systems.s3.bucket import Care, Item
 
 DAY = 86400.0
 UPLOAD_TIME = 3600.0

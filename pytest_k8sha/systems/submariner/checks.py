@@ -70,12 +70,8 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
         state = failure or f"it is {value_at(gateway, 'status.haStatus')}"
         judge.that(not failure, _without_namespace(gateway), seen=state, code="gateway-failed")
     active, passive = (len(_with_status(gateways, status)) for status in ("active", "passive"))
-    judge.that(
-        active == 1 and passive > 0,
-        _ALL_GATEWAYS,
-        seen=f"{active} active and {passive} passive",
-        code={0: "no-active", 1: "no-standby"}.get(active, "several-active"),
-    )
+    code = {0: "no-active", 1: "no-standby"}.get(active, "several-active")
+    judge.that(active == 1 and passive > 0, _ALL_GATEWAYS, seen=f"{active} active and {passive} passive", code=code)
 
 
 @check(
@@ -145,16 +141,12 @@ def check_settings(submariner: Object) -> Iterator[Problem]:
         for other in (other for other in ranges if other < key and entry.overlaps(ranges[other])):
             yield Problem(f"{key} overlaps {other}", "ranges-overlap", f"spec.{key}", remedy="use separate ranges")
     if value_at(spec, "connectionHealthCheck.enabled") is False:
-        message, field = (
-            "health checks are off, so services of an unreachable cluster stay in DNS",
-            "spec.connectionHealthCheck.enabled",
-        )
+        message = "health checks are off, so services of an unreachable cluster stay in DNS"
+        field = "spec.connectionHealthCheck.enabled"
         yield Problem(message, "no-health-check", field, remedy="set it to true, and allow ICMP between the clusters")
     if spec.get("brokerK8sInsecure"):
-        message, remedy = (
-            "it sends its token to the broker without verifying the certificate",
-            "set brokerK8sCA instead",
-        )
+        message = "it sends its token to the broker without verifying the certificate"
+        remedy = "set brokerK8sCA instead"
         yield Problem(message, "broker-not-verified", "spec.brokerK8sInsecure", remedy=remedy)
 
 

@@ -61,10 +61,8 @@ def check_external_labels(prometheus: Object) -> Iterator[Problem]:
         yield Problem(message, "no-cluster-label", "spec.externalLabels")
     names_pod = any("$" in str(value) for value in labels.values())
     if spec.get("replicas", 1) > 1 and spec.get("replicaExternalLabelName") == "" and not names_pod:
-        field, remedy = (
-            "spec.replicaExternalLabelName",
-            "remove the field, and pass --query.replica-label to Thanos Query",
-        )
+        field = "spec.replicaExternalLabelName"
+        remedy = "remove the field, and pass --query.replica-label to Thanos Query"
         yield Problem("its replicas have the same external labels", "no-replica-label", field, remedy=remedy)
 
 

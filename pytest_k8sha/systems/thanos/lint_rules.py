@@ -112,10 +112,8 @@ def _query(container: Container, flags: list[_Flag], at: FieldPath) -> Iterator[
         yield INCOMPLETE.failed("no-endpoints", at, "it has no endpoint, so every query is empty", "add --endpoint")
     for flag in endpoints:
         if flag.value.startswith(("http://", "https://")):
-            message, remedy = (
-                f"--{flag.name} takes a gRPC address, not a URL",
-                "write HOST:PORT; the usual port is 10901",
-            )
+            message = f"--{flag.name} takes a gRPC address, not a URL"
+            remedy = "write HOST:PORT; the usual port is 10901"
             yield INCOMPLETE.failed("endpoint-is-url", flag.at, message, remedy, "error")
         elif flag.name.endswith("strict") and re.match(r"dns\w*\+", flag.value):
             message, remedy = f"--{flag.name} does not support DNS discovery", "write HOST:PORT, or use --endpoint"

@@ -10,12 +10,11 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Finding, IngressController, NotEvaluated, RequestError
-from pytest_k8sha.rules.workloads.ingresses import RULE, controller_of
+from pytest_k8sha.extension import Finding, IngressController, NotEvaluated, RequestError, annotations_of
+from pytest_k8sha.rules.workloads.ingresses import RULE, Controllers, controller_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
-    from pytest_k8sha.rules.workloads.ingresses import Controllers
 
 TRAEFIK = "traefik.io/ingress-controller"
 MIDDLEWARES = "traefik.ingress.kubernetes.io/router.middlewares"
@@ -34,7 +33,7 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     """Traefik makes one attempt, unless a Middleware of the Ingress or of its entry point sets more."""
     if controller_of(ingress, controllers.kinds) != TRAEFIK:
         return None
-    annotations, middlewares = ingress["metadata"].get("annotations") or {}, controllers.middlewares
+    annotations, middlewares = annotations_of(ingress), controllers.middlewares
     referenced = [middlewares.get(name.strip()) or {} for name in str(annotations.get(MIDDLEWARES, "")).split(",")]
     rules = [rule for middleware in referenced if (rule := (middleware.get("spec") or {}).get("retry"))]
     # Without `status` Traefik retries only unsent requests (`pkg/middlewares/retry/retry.go`).

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import ConfigFormat, formats_in, lint_rule
+from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Scope, formats_in, lint_rule
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 from pytest_k8sha.systems.vcluster import values
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import FieldPath, Finding, Scope
 
 _VALUES = ConfigFormat(values.are_in, invalid=values.INVALID, name="the values of vcluster")
 

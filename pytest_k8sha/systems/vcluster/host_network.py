@@ -4,14 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import evaluate, is_port, judge, selects
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.policy import Policy
+from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy
 
 MANAGED_BY = "vcluster.loft.sh/managed-by"
 """The label of the guest's pods on the host. Its value is the name of the vcluster."""

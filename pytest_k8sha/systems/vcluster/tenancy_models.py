@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -13,15 +13,12 @@ from pytest_k8sha.clusters.spec import PersonaOrder
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.extension import FileProblems, GuestModel, UsageError
 from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.model import GuestOptions
+from pytest_k8sha.rules.tenancy.guests.model import Guest, GuestOptions
 from pytest_k8sha.systems.vcluster import SYSTEM
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.extension import TenantOrder
-    from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 ISOLATED = {
     "policies": {

@@ -19,12 +19,11 @@ from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core.errors import FileProblem
 from pytest_k8sha.disaster_recovery.backup.manifests import archive
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key, without_computed_endpoints
-from pytest_k8sha.extension import FileProblems, Inconclusive, ObjectRef
-from pytest_k8sha.systems.s3.bucket import opened
+from pytest_k8sha.extension import FileProblems, Inconclusive, ObjectRef, labels_of
+from pytest_k8sha.systems.s3.bucket import Bucket, Item, opened
 from pytest_k8sha.systems.velero.template import Choice, includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.systems.s3.bucket import Bucket, Item
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 API = "velero.io/v1"
@@ -72,7 +71,7 @@ class Stored:
 
     @property
     def labels(self) -> dict[str, str]:
-        return dict((self.about.get("metadata") or {}).get("labels") or {})
+        return dict(labels_of(self.about))
 
     @property
     def location(self) -> str:

@@ -11,21 +11,20 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
-from pytest_k8sha.extension import Cause, ObjectRef, check, labels_of, name_of, redact_text
+from pytest_k8sha.extension import Cause, ObjectRef, check, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
-from pytest_k8sha.systems.velero.archive import API
+from pytest_k8sha.systems.velero.archive import API, Stored
 from pytest_k8sha.systems.velero.schedules import inactive_reason, omissions_of, resume, template_of
 from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
     from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 DAY = 86400.0
@@ -62,12 +61,8 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     """Checks that each object of the namespaces is in the backup, unchanged, except for the kinds that the plan
     excludes. An object modified after the backup started only has to be present; one created after that is ignored."""
     for problem in stored.problems:
-        judge.bad(
-            stored.ref,
-            seen=str(problem),
-            remedy="create a new backup, and read the log of this one",
-            code="unreadable-backup",
-        )
+        remedy = "create a new backup, and read the log of this one"
+        judge.bad(stored.ref, seen=str(problem), remedy=remedy, code="unreadable-backup")
     if stored.problems:
         return
     live, unlisted = backups.inventory(cluster)
@@ -83,7 +78,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     for key, obj in sorted(present.items()):
         if key.kind in plan.excluded:
             judge.skip(key, "the plan excludes its kind")
-        elif not plan.labels.items() <= (obj["metadata"].get("labels") or {}).items():
+        elif not plan.labels.items() <= labels_of(obj).items():
             judge.skip(key, "the plan excludes it by its labels")
         elif why := normalize.changed_after_backup(obj, began, in_backup=key in stored.objects):
             judge.skip(key, why)
@@ -97,10 +92,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     stored_objects = {key: expected.comparable(obj) for key, obj in stored.objects.items() if key in expected_objects}
     comparison = completeness.compare(expected_objects, stored_objects)
     completeness.report(
-        judge,
-        comparison,
-        extra_allowed=True,
-        remedy="include the object in the backup, or exclude it in the plan",
+        judge, comparison, extra_allowed=True, remedy="include the object in the backup, or exclude it in the plan"
     )
 
 
@@ -221,12 +213,8 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
     validation_interval = float(duration((location.get("spec") or {}).get("validationFrequency") or "0s"))
     if phase != "Available":
         problem = " ".join(filter(None, [phase, redact_text(status.get("message", ""))]))
-        judge.bad(
-            subject,
-            seen=problem,
-            remedy="check that the bucket exists and that its credentials are valid",
-            code="storage-location-unavailable",
-        )
+        remedy = "check that the bucket exists and that its credentials are valid"
+        judge.bad(subject, seen=problem, remedy=remedy, code="storage-location-unavailable")
     elif not validated_at:
         judge.unsure(subject, "its phase is Available, but it has no lastValidationTime")
     elif abs(now.lo - seconds_of(validated_at)) > max(MAX_STATUS_AGE, 3 * validation_interval):
@@ -291,7 +279,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
         # With several schedules, one may provide the frequency and another the retention.
         newest: dict[str, dict[str, Any]] = {}
         for backup in sorted(completed_backups, key=lambda b: seconds_of(b["status"]["startTimestamp"])):
-            name = (backup["metadata"].get("labels") or {}).get(SCHEDULE, "")
+            name = labels_of(backup).get(SCHEDULE, "")
             if name in active and includes(backup["spec"], space):  # the namespace may have been added recently
                 newest[name] = backup
         if not newest:
@@ -326,13 +314,10 @@ def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:
     """Returns the completed backups of this cluster. Velero also lists the backups of other clusters from read-only
     storage locations, and their schedules may have the same names."""
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
-    read = {
-        location["metadata"]["name"]
-        for location in locations
-        if (location.get("spec") or {}).get("accessMode") == "ReadOnly"
-    }
-    completed = [b for b in cluster.resource(API, "Backup").list(plan.namespace) if _phase(b) == "Completed"]
-    return [backup for backup in completed if backup["spec"].get("storageLocation") not in read]
+    read_only = {name_of(location) for location in locations if value_at(location, "spec.accessMode") == "ReadOnly"}
+    listed = cluster.resource(API, "Backup").list(plan.namespace)
+    completed = [backup for backup in listed if value_at(backup, "status.phase") == "Completed"]
+    return [backup for backup in completed if backup["spec"].get("storageLocation") not in read_only]
 
 
 def _is_required(key: Key, plan: VeleroPlan) -> bool:
@@ -340,7 +325,3 @@ def _is_required(key: Key, plan: VeleroPlan) -> bool:
     if key.namespace:
         return key.namespace in plan.namespaces
     return key.kind in plan.cluster_scoped or (key.kind == "Namespace" and key.name in plan.namespaces)
-
-
-def _phase(obj: Mapping[str, Any]) -> str:
-    return str((obj.get("status") or {}).get("phase", ""))

@@ -13,7 +13,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, check, selects
+from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, labels_of, selects
 from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
@@ -103,11 +103,7 @@ def judge_restore_hooks(
     """Checks in the status of the restore that no hook declared by the restored ``pods`` failed."""
     attempted, failed = _counts(status.get("hookStatus"))
     # Velero does not restore terminated pods.
-    due = [
-        p["metadata"]["name"]
-        for p in pods
-        if AFTER in (p["metadata"].get("annotations") or {}) and not is_terminated(p)
-    ]
+    due = [p["metadata"]["name"] for p in pods if AFTER in annotations_of(p) and not is_terminated(p)]
     if not (due or attempted):
         return
     if "nodes:real" not in cluster.capabilities.known:
@@ -136,7 +132,7 @@ def _counts(hook_status: Mapping[str, Any] | None) -> tuple[int, int]:
 def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
     """Returns how many hooks Velero must attempt in a pod. The pod's own annotations override the backup's hooks.
     Velero counts hooks with the same name, container and position as one."""
-    marks = pod["metadata"].get("annotations") or {}
+    marks = annotations_of(pod)
     declared = {"pre": marks.get(f"pre.{COMMAND}") or marks.get(COMMAND), "post": marks.get(f"post.{COMMAND}")}
     matching_rules = [rule for rule in rules if _fits(rule, pod)]
     due: set[tuple[Any, ...]] = set()
@@ -152,7 +148,7 @@ def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
 
 def _fits(rule: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
     """Whether a hook of the backup selects a pod."""
-    space, labels = pod["metadata"].get("namespace", ""), pod["metadata"].get("labels") or {}
+    space, labels = pod["metadata"].get("namespace", ""), labels_of(pod)
     return (
         _among(space, rule.get("includedNamespaces"), rule.get("excludedNamespaces"))
         and (not rule.get("includedResources") or bool(PODS & set(rule["includedResources"])))

@@ -9,12 +9,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.extension import FieldPath, LintRules, labels_of, lint_rule, selects, value_at
 from pytest_k8sha.rules.lint.containers.backups import HIDDEN_FAILURE, script_mistakes
-from pytest_k8sha.rules.lint.containers.pods import script_of
+from pytest_k8sha.rules.lint.containers.pods import Pod, script_of
 from pytest_k8sha.rules.lint.mistakes import INCOMPLETE_BACKUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
-    from pytest_k8sha.rules.lint.containers.pods import Pod
 
 
 def _pods(scope: Scope, *filters: Object) -> list[Pod]:

@@ -15,7 +15,7 @@ from pydantic import Field, field_validator
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.yaml_io.models import load_text as typed_text
-from pytest_k8sha.extension import FileProblems, Inconclusive
+from pytest_k8sha.extension import FileProblems, Inconclusive, labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster
@@ -75,7 +75,7 @@ class Conditions(Part):
             and (self.nfs is None or self.nfs.fit(spec.get("nfs")))
             and (self.csi is None or self.csi.fit(spec.get("csi")))
             and (not self.types or any(volume_type in spec for volume_type in self.types))
-            and self.labels.items() <= (claim["metadata"].get("labels") or {}).items()
+            and self.labels.items() <= labels_of(claim).items()
             and (not self.phases or (claim.get("status") or {}).get("phase") in self.phases)
             and (not self.modes or claim_spec.get("volumeMode") in self.modes)
             and (not self.access or set(claim_spec["accessModes"]) == set(self.access))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.extension import Fix, Judge, K8shaError, ObjectRef, name_of, redact_text, value_at
+from pytest_k8sha.extension import Fix, Judge, K8shaError, ObjectRef, labels_of, name_of, redact_text, value_at
 from pytest_k8sha.systems.velero import expected, policies
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
@@ -72,7 +72,7 @@ def omissions_of(
     populated = set[str]()
     pods = [obj for key, obj in live.items() if (key.group, key.kind) == ("", "Pod")]
     for key, obj in sorted(live.items()):
-        labels = obj["metadata"].get("labels") or {}
+        labels = labels_of(obj)
         left_out = key.kind in plan.excluded or not plan.labels.items() <= labels.items()
         if key.namespace not in plan.namespaces or left_out or expected.unrestored_reason(obj):
             continue

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.extension import selects
+from pytest_k8sha.extension import is_being_deleted, labels_of, selects
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -92,13 +92,13 @@ class Choice:
         )
 
     def _takes_pod(self, pod: Mapping[str, Any]) -> bool:
-        labels = pod["metadata"].get("labels") or {}
+        labels = labels_of(pod)
         return labels.get(LEFT_OUT) != "true" and self.takes("pods", labels)
 
 
 def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
     """Whether a long-running pod uses the claim. A completed pod may be gone by the next backup."""
-    if pod["metadata"].get("deletionTimestamp") or (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}:
+    if is_being_deleted(pod) or (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}:
         return False
     volumes = ((pod.get("spec") or {}).get("volumes")) or []
     mounted = {(volume.get("persistentVolumeClaim") or {}).get("claimName") for volume in volumes}

@@ -30,14 +30,13 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import in_time
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.systems.velero import expected, external_effects, hooks, modifiers, server, volumes
-from pytest_k8sha.systems.velero.archive import API, ENDED
+from pytest_k8sha.systems.velero.archive import API, ENDED, Stored
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.disaster_recovery.backup.plan import Plan
     from pytest_k8sha.extension import Cluster, Judge
-    from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"
@@ -288,9 +287,7 @@ def _report_comparison(
 ) -> None:
     judge.control(bool(expected_objects), "the archive holds objects that a restore brings")
     comparison = completeness.compare(
-        expected_objects,
-        {key: expected.comparable(live[key]) for key in expected_objects if key in live},
-        unlisted,
+        expected_objects, {key: expected.comparable(live[key]) for key in expected_objects if key in live}, unlisted
     )
     errors, warnings = (velero_status.get(key, 0) for key in ("errors", "warnings"))
     phase = f"Velero reports {velero_status.get('phase')}, {errors} errors, {warnings} warnings"

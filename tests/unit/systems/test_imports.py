@@ -6,7 +6,7 @@ import re
 
 from tests.unit.test_architecture import PACKAGE
 
-LIMIT = 828
+LIMIT = 795
 """The statements with which systems import internal modules. Lower it when the number falls, and never raise it."""
 
 

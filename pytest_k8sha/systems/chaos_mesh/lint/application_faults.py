@@ -188,19 +188,7 @@ IO_METHODS = frozenset(
         "bmap",
     ]
 )
-HTTP_METHODS = frozenset(
-    [
-        "GET",
-        "POST",
-        "PUT",
-        "DELETE",
-        "PATCH",
-        "HEAD",
-        "OPTIONS",
-        "TRACE",
-        "CONNECT",
-    ]
-)
+HTTP_METHODS = frozenset(["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "TRACE", "CONNECT"])
 IO_BLOCKS = {"latency": "delay", "fault": "errno", "attrOverride": "attr", "mistake": "mistake"}
 JVM_FIELDS = {
     "latency": ("class", "method", "latency"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import Rule
-from pytest_k8sha.rules.lint.engine.finding import Edit
+from pytest_k8sha.rules.lint.engine.finding import Edit, Report
 from pytest_k8sha.rules.lint.engine.text_edits import (
     Edits,
     comments_of,
@@ -16,12 +16,10 @@ from pytest_k8sha.rules.lint.engine.text_edits import (
     replaced,
     wrapped,
 )
-from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS
+from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import Report
-    from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 GROUP = Rule(
     "CHL-101",

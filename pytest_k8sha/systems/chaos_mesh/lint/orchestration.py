@@ -12,11 +12,10 @@ from pytest_k8sha.rules.lint.engine.finding import Edit
 from pytest_k8sha.rules.lint.engine.structure import nearest, short
 from pytest_k8sha.rules.lint.engine.text_edits import removed
 from pytest_k8sha.systems.chaos_mesh.lint import timing
-from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT
+from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT, Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 CRON = Rule(
     "CHL-601",

@@ -8,12 +8,11 @@ from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.rules.lint.engine.text_edits import replaced
-from pytest_k8sha.systems.chaos_mesh.lint.rule_context import ONE_SHOT
+from pytest_k8sha.systems.chaos_mesh.lint.rule_context import ONE_SHOT, Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.finding import Report
-    from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 DURATION = Rule(
     "CHL-301",

@@ -25,14 +25,13 @@ from pytest_k8sha.core.errors import StartFailed
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.failover import plan as plans
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 from pytest_k8sha.disaster_recovery.failover.tcp_forwarder import TcpForwarder
 from pytest_k8sha.extension import K8shaError, eventually, nonce
 from pytest_k8sha.systems.haproxy.example.settings import Settings as Member
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Status
     from pytest_k8sha.extension import Cluster
 
 SERVICE = "pytest_k8sha.systems.haproxy.example.service"
