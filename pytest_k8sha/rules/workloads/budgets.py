@@ -53,10 +53,8 @@ def _coverage_in(manifests: Manifests) -> Iterator[Finding]:
     "Exactly one PodDisruptionBudget selects the pods of each workload with several replicas",
     severity="medium",
     impact="observe",
-    why=(
-        "Without a PodDisruptionBudget a drain may evict all replicas at once; with two, the API server rejects "
-        "every eviction."
-    ),
+    why="Without a PodDisruptionBudget a drain may evict all replicas at once; with two, the API server rejects "
+    "every eviction.",
     remedy=("Create one PodDisruptionBudget with maxUnavailable: 1 for each workload of two or more replicas."),
     controls=REDUNDANCY,
     on_manifests=_coverage_in,

@@ -100,11 +100,9 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
                 else f"selects {selector}"
             ),
             rule="each workload has pods that no other workload selects",
-            remedy=(
-                "give the pods of one of them a label of their own, in spec.selector and spec.template; a selector "
-                "is immutable, so create that workload under a new name and delete the old one when the new pods are "
-                "ready (a renamed StatefulSet gets new, empty claims)"
-            ),
+            remedy="give the pods of one of them a label of their own, in spec.selector and spec.template; a selector "
+            "is immutable, so create that workload under a new name and delete the old one when the new pods are "
+            "ready (a renamed StatefulSet gets new, empty claims)",
             related=overlapping.values(),
             field="spec.selector",
             code=code_of("overlapping-selectors", overlapping),
@@ -117,10 +115,8 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     severity="high",
     impact="observe",
     why=("The Service of one workload sends traffic to the pods of the other, and budgets and autoscalers count both."),
-    remedy=(
-        "Give the pods of each workload a label of their own, and select by it. A selector is immutable: create the "
-        "workload under a new name, and delete the old one when the new pods are ready."
-    ),
+    remedy="Give the pods of each workload a label of their own, and select by it. A selector is immutable: create the "
+    "workload under a new name, and delete the old one when the new pods are ready.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: shared_selectors(manifests.inventory),
     causes=[Cause("overlapping-selectors", "maintenance", "{object} {selects|select} the pods of another workload")],

@@ -84,10 +84,8 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
                 not absent,
                 f"{workload} container {container.get('name')}",
                 f"no {', no '.join(absent)}{hint}" if absent else "it is probed, and has time to start",
-                rule=(
-                    "the container that serves has a readiness and a liveness probe, and a startup probe where the "
-                    f"liveness probe kills it within {TIME_TO_START} s"
-                ),
+                rule="the container that serves has a readiness and a liveness probe, and a startup probe where the "
+                f"liveness probe kills it within {TIME_TO_START} s",
                 remedy="add " + ", ".join(field_path(workload, container, name) for name in absent) if absent else "",
                 about=workload,
                 field=field_path(workload, container, *absent[:1]),
@@ -101,14 +99,10 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     "The container that serves requests has a readiness and a liveness probe, and time to start",
     severity="medium",
     impact="observe",
-    why=(
-        "Without a readiness probe a broken pod gets requests and a rollout continues; without a liveness probe a "
-        "stuck process is never restarted."
-    ),
-    remedy=(
-        "Add the probes to the container that serves requests, not to its sidecar. A container that starts slowly "
-        "needs a startupProbe first, or the liveness probe restarts it in a loop."
-    ),
+    why="Without a readiness probe a broken pod gets requests and a rollout continues; without a liveness probe a "
+    "stuck process is never restarted.",
+    remedy="Add the probes to the container that serves requests, not to its sidecar. A container that starts slowly "
+    "needs a startupProbe first, or the liveness probe restarts it in a loop.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: probes(manifests.inventory),
     causes=[Cause("missing-probes", "maintenance", "{object} {lacks|lack} a readiness, liveness or startup probe")],
@@ -150,11 +144,9 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
                     else f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
                 ),
                 rule="a pod that is not ready for a while is taken out of service, not killed",
-                remedy=(
-                    f"let {field_path(workload, container, 'livenessProbe')} "
-                    "check only the process itself, "
-                    "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's"
-                ),
+                remedy=f"let {field_path(workload, container, 'livenessProbe')} "
+                "check only the process itself, "
+                "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's",
                 about=workload,
                 field=field_path(workload, container, "livenessProbe"),
                 code=_IDENTICAL,

@@ -15,11 +15,7 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, unmanaged_pods
-from pytest_k8sha.rules.workloads.container_fields import (
-    describe_handler,
-    field_path,
-    is_placeholder,
-)
+from pytest_k8sha.rules.workloads.container_fields import describe_handler, field_path, is_placeholder
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
@@ -128,11 +124,9 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
                 "to it"
             ),
             rule=rule,
-            remedy=(
-                f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
-                "and spec.template.spec.terminationGracePeriodSeconds well above it "
-                "(before Kubernetes 1.30, an exec hook with sleep)"
-            ),
+            remedy=f"set {field_path(workload, container, 'lifecycle.preStop.sleep.seconds')}: 10 "
+            "and spec.template.spec.terminationGracePeriodSeconds well above it "
+            "(before Kubernetes 1.30, an exec hook with sleep)",
             field=field_path(workload, container, "lifecycle", "preStop"),
             code="missing-prestop",
         )
@@ -145,10 +139,8 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
             + ("" if grace > seconds else ": it is killed before it can finish")
         ),
         rule=rule,
-        remedy=(
-            f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
-            "request takes"
-        ),
+        remedy=f"set spec.template.spec.terminationGracePeriodSeconds to {seconds:g} plus the time that the longest "
+        "request takes",
         field="spec.template.spec.terminationGracePeriodSeconds",
         code="grace-period-too-short",
     )

@@ -63,10 +63,8 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
                 f"{workload} container {container.get('name')}",
                 f"no {', no '.join(absent)}" if absent else "requests for CPU and memory, a limit for memory",
                 rule="each container requests CPU and memory and has a memory limit",
-                remedy=(
-                    f"{remedy} from its measured usage; a memory limit must be well above the peak, "
-                    "or the container is OOM-killed"
-                ),
+                remedy=f"{remedy} from its measured usage; a memory limit must be well above the peak, "
+                "or the container is OOM-killed",
                 about=workload,
                 field=field_path(workload, container, "resources"),
                 code=code_of("missing-resources", absent),
@@ -79,14 +77,10 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
     "Every container requests CPU and memory and has a memory limit",
     severity="medium",
     impact="observe",
-    why=(
-        "Without requests the scheduler overfills nodes, and the kubelet evicts these pods first when a node runs "
-        "out of memory."
-    ),
-    remedy=(
-        "Set the requests to the measured usage, and a memory limit well above the peak: a container that reaches it "
-        "is OOM-killed."
-    ),
+    why="Without requests the scheduler overfills nodes, and the kubelet evicts these pods first when a node runs "
+    "out of memory.",
+    remedy="Set the requests to the measured usage, and a memory limit well above the peak: a container that reaches "
+    "it is OOM-killed.",
     controls=CAPACITY,
     on_manifests=lambda manifests: resources(manifests.inventory),
     causes=[Cause("missing-resources", "hygiene", "{object} {lacks|lack} resource requests or a memory limit")],
@@ -140,10 +134,8 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
     "Every image is pinned by a tag other than latest, or by a digest",
     severity="medium",
     impact="observe",
-    why=(
-        "With the tag latest, a replaced pod may run a different version from the others, and a rollback "
-        "changes nothing."
-    ),
+    why="With the tag latest, a replaced pod may run a different version from the others, and a rollback "
+    "changes nothing.",
     remedy="Pin the image to a version tag or, preferably, a digest.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: images(manifests.inventory, may_have_variables=True),

@@ -25,10 +25,8 @@ REASONS = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "Er
     "No pod waits for an image that cannot be pulled",
     severity="high",
     impact="observe",
-    why=(
-        "An update that cannot pull its image leaves the old replicas running, so it goes unnoticed until one of them"
-        " is lost."
-    ),
+    why="An update that cannot pull its image leaves the old replicas running, so it goes unnoticed until one of them"
+    " is lost.",
     remedy="Correct the name of the image, the imagePullSecrets or the connection to the registry.",
     controls=REDUNDANCY,
     causes=[Cause("image-pull-fails")],
@@ -59,10 +57,8 @@ def waiting(inventory: Inventory) -> Iterator[Finding]:
                 else f"{len(pods)} pods have their images"
             ),
             rule="every pod has its images",
-            remedy=(
-                "correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
-                "registry; until then a pod that is lost is not replaced"
-            ),
+            remedy="correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
+            "registry; until then a pod that is lost is not replaced",
             code=code_of("image-pull-failed", (image for _, image, *_ in stuck)),
         )
 

@@ -126,10 +126,8 @@ def _retries_in(manifests: Manifests) -> Iterator[Finding]:
     "The ingress controller retries on another pod when a pod is unreachable, and never sends a write twice",
     severity="medium",
     impact="observe",
-    why=(
-        "Until a lost pod has left the Service, users get an error for each request that is sent to it; a write "
-        "that is sent twice can create a duplicate order."
-    ),
+    why="Until a lost pod has left the Service, users get an error for each request that is sent to it; a write "
+    "that is sent twice can create a duplicate order.",
     remedy="Keep the retries of the controller after errors and time-outs, for idempotent requests only.",
     controls=REDUNDANCY,
     on_manifests=_retries_in,

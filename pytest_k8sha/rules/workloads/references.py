@@ -132,10 +132,8 @@ def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
     "Every StatefulSet names a headless Service that selects its pods",
     severity="medium",
     impact="observe",
-    why=(
-        "Without the headless Service the members of a database cannot resolve each other's names, and a failover "
-        "finds no new primary."
-    ),
+    why="Without the headless Service the members of a database cannot resolve each other's names, and a failover "
+    "finds no new primary.",
     remedy="Create the headless Service that spec.serviceName names.",
     controls=REDUNDANCY,
     on_manifests=_stateful_services_in,

@@ -66,10 +66,8 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
     "A required spread constraint leaves room for the replacement of a lost replica",
     severity="medium",
     impact="observe",
-    why=(
-        "The scheduler counts a lost zone as an empty one by default, and keeps every replacement Pending until "
-        "that zone is back. A zonal or local volume keeps its pod from moving at all."
-    ),
+    why="The scheduler counts a lost zone as an empty one by default, and keeps every replacement Pending until "
+    "that zone is back. A zonal or local volume keeps its pod from moving at all.",
     remedy="Set nodeTaintsPolicy: Honor in topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: replaceable(manifests.inventory),

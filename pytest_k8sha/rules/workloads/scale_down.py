@@ -57,10 +57,8 @@ def _dips_in(manifests: Manifests) -> Iterator[Finding]:
     "An autoscaler removes at most half of the replicas during a short dip in the load",
     severity="medium",
     impact="observe",
-    why=(
-        "Reconnecting clients or a gap in the metrics look like a drop in load, and the removed replicas are "
-        "missing when the load returns."
-    ),
+    why="Reconnecting clients or a gap in the metrics look like a drop in load, and the removed replicas are "
+    "missing when the load returns.",
     remedy=(
         "Keep the default stabilization window of 300 s, or let the autoscaler remove only a few replicas at a time."
     ),

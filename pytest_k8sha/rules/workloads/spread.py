@@ -56,10 +56,8 @@ def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
     "A required scheduling constraint spreads replicas over nodes and zones",
     severity="medium",
     impact="observe",
-    why=(
-        "The scheduler ignores a preference when it does not fit, and a constraint that selects other pods has no "
-        "effect: all replicas may share one node."
-    ),
+    why="The scheduler ignores a preference when it does not fit, and a constraint that selects other pods has no "
+    "effect: all replicas may share one node.",
     remedy="Use topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule and nodeTaintsPolicy: Honor on "
     "hostname and zone. First check that node selectors and existing volumes allow more than one node and zone.",
     controls=REDUNDANCY,

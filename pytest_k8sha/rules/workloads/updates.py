@@ -40,14 +40,10 @@ def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
     "A rolling update keeps as many replicas available as the PodDisruptionBudget requires",
     severity="medium",
     impact="observe",
-    why=(
-        "A rolling update ignores the PodDisruptionBudget, and the Recreate strategy stops all replicas at every "
-        "update."
-    ),
-    remedy=(
-        "Use RollingUpdate with maxUnavailable: 0. The new pod needs room next to the old ones: check required "
-        "anti-affinity, host ports, ReadWriteOnce volumes and quotas first."
-    ),
+    why="A rolling update ignores the PodDisruptionBudget, and the Recreate strategy stops all replicas at every "
+    "update.",
+    remedy="Use RollingUpdate with maxUnavailable: 0. The new pod needs room next to the old ones: check required "
+    "anti-affinity, host ports, ReadWriteOnce volumes and quotas first.",
     controls=REDUNDANCY,
     on_manifests=_rollout_in,
     causes=[

@@ -102,14 +102,10 @@ def _copy(kind: Kind, obj: Object) -> Object:
     "The API accepts writes while a replica of an admission webhook is deleted",
     severity="critical",
     impact="disrupt",
-    why=(
-        "Every drain and every update deletes a pod of the webhook, and until another pod answers the API server "
-        "rejects the writes that it covers."
-    ),
-    remedy=(
-        "Run two or more replicas, with a readiness probe, a preStop sleep and a termination grace period that lets "
-        "in-flight requests finish."
-    ),
+    why="Every drain and every update deletes a pod of the webhook, and until another pod answers the API server "
+    "rejects the writes that it covers.",
+    remedy="Run two or more replicas, with a readiness probe, a preStop sleep and a termination grace period that lets "
+    "in-flight requests finish.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("webhook-blocks-writes")],

@@ -35,14 +35,10 @@ def _has_enough_samples(probe: Probe) -> bool:
     "The API answers reads and writes under steady load, and each write is read back",
     severity="high",
     impact="exercise",
-    why=(
-        "Controllers retry a failed request, but people and pipelines do not: an API that fails now and then "
-        "breaks deployments."
-    ),
-    remedy=(
-        "Look for the cause of errors and delays: admission webhooks and policies, etcd's disk, or a load "
-        "balancer that sends requests to a member that is not ready."
-    ),
+    why="Controllers retry a failed request, but people and pipelines do not: an API that fails now and then "
+    "breaks deployments.",
+    remedy="Look for the cause of errors and delays: admission webhooks and policies, etcd's disk, or a load "
+    "balancer that sends requests to a member that is not ready.",
     controls=control_sets.STEADY_STATE,
     causes=[
         Cause(

@@ -19,10 +19,8 @@ if TYPE_CHECKING:
     severity="critical",
     impact="observe",
     why="A load balancer hides a broken API server: a share of the requests fails, and the next failure is an outage.",
-    remedy=(
-        "Read the log of the kube-apiserver that the finding names, and remove it from the endpoints of "
-        "default/kubernetes until it is ready."
-    ),
+    remedy="Read the log of the kube-apiserver that the finding names, and remove it from the endpoints of "
+    "default/kubernetes until it is ready.",
     controls=control_sets.REDUNDANCY,
     causes=[Cause("api-server-unhealthy")],
     reads=["leases.coordination.k8s.io"],
@@ -42,10 +40,8 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
     "Every API server renews its own Lease",
     severity="high",
     impact="observe",
-    why=(
-        "An API server that cannot write stops renewing its Lease first, and one without a Lease is missing from "
-        "the count of API servers."
-    ),
+    why="An API server that cannot write stops renewing its Lease first, and one without a Lease is missing from "
+    "the count of API servers.",
     remedy="Check the API server that holds the Lease; delete the Lease of an API server that was retired.",
     controls=control_sets.REDUNDANCY,
     causes=[Cause("api-server-unhealthy")],

@@ -46,10 +46,8 @@ NOT_PROBED = (
     "Every Service answers 90 % of requests, or the configured share, while no fault is injected",
     severity="high",
     impact="exercise",
-    why=(
-        "A replica that is ready but answers with errors fails its share of the requests until a check finds it. "
-        "The default objective finds one broken replica among up to eight; more replicas need a higher objective."
-    ),
+    why="A replica that is ready but answers with errors fails its share of the requests until a check finds it. "
+    "The default objective finds one broken replica among up to eight; more replicas need a higher objective.",
     remedy="Point the readinessProbe at a path that users request, and check which pods return errors.",
     controls=control_sets.STEADY_STATE,
     requires=["nodes:real"],
@@ -66,10 +64,7 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, thresho
     Raises `NotEvaluated` if there is no Service.
     """
     if not inventory.services:
-        raise NotEvaluated(
-            "there is no Service to probe",
-            remedy=NAME_NAMESPACES,
-        )
+        raise NotEvaluated("there is no Service to probe", remedy=NAME_NAMESPACES)
     active = [workload for workload in inventory.workloads if inventory.wanted(workload)]
     frontends = {
         str(frontend): without_affinity(frontend)

@@ -229,10 +229,8 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     severity="high",
     impact="disrupt",
     why="With all DNS pods on one node, the loss of that node stops every service that looks up a name.",
-    remedy=(
-        "Spread the pods over nodes with a topologySpreadConstraint; a node-local DNS cache covers the remaining "
-        "errors."
-    ),
+    remedy="Spread the pods over nodes with a topologySpreadConstraint; a node-local DNS cache covers the remaining "
+    "errors.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("dns-not-redundant")],

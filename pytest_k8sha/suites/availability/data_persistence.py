@@ -107,10 +107,8 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     severity="critical",
     impact="disrupt",
     why="A claim that is not mounted at the data directory stores nothing, and the data is lost with the pod.",
-    remedy=(
-        "First copy the data to the claim, because the change restarts the pod. Then mount the claim at the "
-        "directory that the workload writes to."
-    ),
+    remedy="First copy the data to the claim, because the change restarts the pod. Then mount the claim at the "
+    "directory that the workload writes to.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("data-lost-with-pod", "maintenance", "{object} did not get the data back after a pod was replaced")],
@@ -219,9 +217,7 @@ def _judge(cluster: Cluster, judge: Judge, target: PodTarget, location: DataFold
         f"{'present' if content == marker else 'missing'} in {new}; "
         f"that directory is on {location.lies}",
         rule="data that a pod wrote is available to its replacement",
-        remedy=(
-            "first copy the data to the claim, because the change restarts the pod and an emptyDir and the "
-            "container's own files are lost with it; then mount the claim at the data directory"
-        ),
+        remedy="first copy the data to the claim, because the change restarts the pod and an emptyDir and the "
+        "container's own files are lost with it; then mount the claim at the data directory",
         code="data-not-persisted",
     )

@@ -73,10 +73,8 @@ class DrainResult:
     severity="medium",
     impact="disrupt",
     why="A node that is drained for a repair must not get new pods.",
-    remedy=(
-        "Leave the placement of pods to the scheduler, and remove tolerations of node.kubernetes.io/unschedulable "
-        "from all pods but those of DaemonSets."
-    ),
+    remedy="Leave the placement of pods to the scheduler, and remove tolerations of node.kubernetes.io/unschedulable "
+    "from all pods but those of DaemonSets.",
     controls=control_sets.RECOVERY,
     requires=["nodes>=2"],
     causes=[Cause("cordon-ignored", "maintenance", "{object} got a new pod while cordoned")],

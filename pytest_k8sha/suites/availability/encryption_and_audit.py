@@ -35,10 +35,8 @@ AUDIT_TIMEOUT = 15.0
     severity="high",
     impact="exercise",
     why="Without encryption a copied disk, snapshot or backup of etcd reveals every password of the cluster.",
-    remedy=(
-        "Back up the key, and give it to every API server before the first one encrypts with it. Then enable "
-        "encryption at rest, and write all existing Secrets again."
-    ),
+    remedy="Back up the key, and give it to every API server before the first one encrypts with it. Then enable "
+    "encryption at rest, and write all existing Secrets again.",
     controls=["SOC2:CC6.1", "ISO-27001:A.8.24", "NIST-800-53r5:SC-28", "PCI-DSS-4:3.5", "DORA:9", "CIS-K8s:1.2"],
     requires=["etcd:reachable"],
     causes=[
@@ -93,12 +91,10 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
             seen=f"its raw value begins with {prefix.decode('latin-1')!r}"
             + (", and holds the Secret in plain text" if secret.encode() in raw else ""),
             rule=f"the raw value of a Secret begins with {ENCRYPTED.decode()!r}",
-            remedy=(
-                "back up the key, and restart each kube-apiserver with --encryption-provider-config and the "
-                "providers identity, then the new one, so that all can decrypt; restart each again with the new "
-                "provider first and identity last; then rewrite every Secret: kubectl get secrets -A -o json | "
-                "kubectl replace -f -"
-            ),
+            remedy="back up the key, and restart each kube-apiserver with --encryption-provider-config and the "
+            "providers identity, then the new one, so that all can decrypt; restart each again with the new "
+            "provider first and identity last; then rewrite every Secret: kubectl get secrets -A -o json | "
+            "kubectl replace -f -",
             name=f"etcd member {member}, {server}",
             code="secret-not-encrypted",
         )

@@ -23,10 +23,8 @@ if TYPE_CHECKING:
     "Every Ingress and Gateway API route points to a Service and a port that exist",
     severity="high",
     impact="observe",
-    why=(
-        "The API server accepts an Ingress or route whose Service, Gateway or ReferenceGrant is missing, and every "
-        "request fails."
-    ),
+    why="The API server accepts an Ingress or route whose Service, Gateway or ReferenceGrant is missing, and every "
+    "request fails.",
     remedy="Correct the name or the port of the backend, or create the Service.",
     controls=REDUNDANCY,
     on_manifests=route_rules.backends,

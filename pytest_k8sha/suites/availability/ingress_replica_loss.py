@@ -21,10 +21,8 @@ if TYPE_CHECKING:
     "Requests are answered while a replica of the ingress controller is lost",
     severity="high",
     impact="disrupt",
-    why=(
-        "All requests from outside pass the ingress controller; with a single replica every drain of its node is "
-        "an outage."
-    ),
+    why="All requests from outside pass the ingress controller; with a single replica every drain of its node is "
+    "an outage.",
     remedy="Run two or more replicas of the controller, on two nodes.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],

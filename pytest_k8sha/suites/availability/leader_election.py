@@ -117,10 +117,8 @@ def candidates(
     "The scheduler and the controller manager elect leaders, which renew their Leases in time",
     severity="high",
     impact="observe",
-    why=(
-        "Without leader election no other instance takes over when the running one dies; with a long lease "
-        "duration the takeover is late."
-    ),
+    why="Without leader election no other instance takes over when the running one dies; with a long lease "
+    "duration the takeover is late.",
     remedy="Start both with --leader-elect=true and the default durations of 15 s, 10 s and 2 s.",
     controls=control_sets.REDUNDANCY,
     causes=[
@@ -303,10 +301,7 @@ def kill_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list[L
     with ExitStack() as stack:
         first: Experiment | None = None
         for leader in leaders:
-            members = {
-                "component": SERVER if leader.action == "cut" else leader.name,
-                "numbers": [leader.member],
-            }
+            members = {"component": SERVER if leader.action == "cut" else leader.name, "numbers": [leader.member]}
             manifest = order(
                 f"{leader.name}-leader", leader.action, members=members, blastRadius="50%", accept=["foreign"]
             )

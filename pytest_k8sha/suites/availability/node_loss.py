@@ -115,14 +115,10 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     "Requests are answered while the kubelet of a node is down",
     severity="high",
     impact="disrupt",
-    why=(
-        "A kubelet stops at each upgrade and may hang; the cluster then treats the node as lost and takes its pods"
-        " out of service."
-    ),
-    remedy=(
-        "Run two or more replicas, spread over nodes by a topologySpreadConstraint with whenUnsatisfiable: "
-        "DoNotSchedule."
-    ),
+    why="A kubelet stops at each upgrade and may hang; the cluster then treats the node as lost and takes its pods"
+    " out of service.",
+    remedy="Run two or more replicas, spread over nodes by a topologySpreadConstraint with whenUnsatisfiable: "
+    "DoNotSchedule.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
@@ -246,10 +242,8 @@ class _OutOfServiceTaint:
     severity="critical",
     impact="disrupt",
     why="Two pods with the same name both write as the same member, and the data of a database diverges.",
-    remedy=(
-        "Never force the deletion of pods on a node that may still run; add the taint node.kubernetes.io/out-of-"
-        "service once the node is off."
-    ),
+    remedy="Never force the deletion of pods on a node that may still run; add the taint node.kubernetes.io/out-of-"
+    "service once the node is off.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("stateful-pod-not-fenced", "loss", "{object} did not safely replace the pod of a lost node")],

@@ -177,10 +177,8 @@ def _cross_node_probes(
     "replaced",
     severity="high",
     impact="disrupt",
-    why=(
-        "Every upgrade replaces the agents; an agent that removes its rules cuts all connections or lets all of "
-        "them in."
-    ),
+    why="Every upgrade replaces the agents; an agent that removes its rules cuts all connections or lets all of "
+    "them in.",
     remedy="Check what the agent removes when it ends, and that the DaemonSet's template matches the running pods.",
     controls=[*control_sets.RECOVERY, "NIST-800-53r5:SC-7"],
     requires=["nodes:real"],

@@ -128,10 +128,8 @@ def check_pod_deletion(
     severity="medium",
     impact="disrupt",
     why="A process that crashes or runs out of memory should cost a few requests, not the service.",
-    remedy=(
-        "Run two or more replicas, with a short readiness probe period, so that the failed pod leaves the "
-        "Service quickly."
-    ),
+    remedy="Run two or more replicas, with a short readiness probe period, so that the failed pod leaves the "
+    "Service quickly.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],
@@ -240,10 +238,8 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
     severity="high",
     impact="disrupt",
     why="A pod that hangs and stays in its Service leaves its share of the requests without an answer.",
-    remedy=(
-        "Give the container that serves requests a readinessProbe that sends it one, and a livenessProbe that "
-        "fails later."
-    ),
+    remedy="Give the container that serves requests a readinessProbe that sends it one, and a livenessProbe that "
+    "fails later.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[

@@ -37,10 +37,8 @@ CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domain
     why=(
         "Cloud providers lose whole zones, and a service with all replicas in one zone is down until that zone is back."
     ),
-    remedy=(
-        "Run two or more replicas, spread over zones by a topologySpreadConstraint with whenUnsatisfiable: "
-        "DoNotSchedule."
-    ),
+    remedy="Run two or more replicas, spread over zones by a topologySpreadConstraint with whenUnsatisfiable: "
+    "DoNotSchedule.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
@@ -78,10 +76,8 @@ def check_node_rescheduling(
     "The pods of a lost zone are evicted, and replaced in the other zones",
     severity="high",
     impact="disrupt",
-    why=(
-        "Until the pods are replaced, the other zones carry the load with fewer replicas, and the next failure is "
-        "an outage."
-    ),
+    why="Until the pods are replaced, the other zones carry the load with fewer replicas, and the next failure is "
+    "an outage.",
     remedy=(
         "Spread replicas over zones with nodeTaintsPolicy: Honor, and keep capacity for the replicas of a lost zone."
     ),

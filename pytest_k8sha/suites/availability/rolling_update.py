@@ -40,11 +40,9 @@ to while traffic is running."""
     severity="high",
     impact="disrupt",
     why="Otherwise every release and every rollback is a small outage that users notice and no monitoring counts.",
-    remedy=(
-        "Use RollingUpdate with maxUnavailable: 0, a readiness probe, a preStop sleep of some seconds and a "
-        "longer termination grace period. The new pod must fit next to the old ones: check required "
-        "anti-affinity, host ports, ReadWriteOnce volumes and quotas first."
-    ),
+    remedy="Use RollingUpdate with maxUnavailable: 0, a readiness probe, a preStop sleep of some seconds and a "
+    "longer termination grace period. The new pod must fit next to the old ones: check required "
+    "anti-affinity, host ports, ReadWriteOnce volumes and quotas first.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-in-update")],
@@ -80,11 +78,9 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     severity="high",
     impact="disrupt",
     why="A misspelt tag or an unreachable registry should delay a release, not stop the service.",
-    remedy=(
-        "Use RollingUpdate with maxUnavailable: 0, so that the old replicas serve until new ones are ready. The new "
-        "pod must fit next to the old ones: check required anti-affinity, host ports, ReadWriteOnce volumes and "
-        "quotas first."
-    ),
+    remedy="Use RollingUpdate with maxUnavailable: 0, so that the old replicas serve until new ones are ready. The new "
+    "pod must fit next to the old ones: check required anti-affinity, host ports, ReadWriteOnce volumes and "
+    "quotas first.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-in-update")],
@@ -150,10 +146,8 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
         rollout.workload,
         seen=f"{ready} of {rollout.workload.replicas} replicas were ready while the update hung: {reason}",
         rule="replicas of the old template serve until new ones are ready",
-        remedy=(
-            "set strategy.type: RollingUpdate with maxUnavailable: 0, if the new pod fits next to the old ones: "
-            "check required anti-affinity, host ports, ReadWriteOnce volumes and quotas first"
-        ),
+        remedy="set strategy.type: RollingUpdate with maxUnavailable: 0, if the new pod fits next to the old ones: "
+        "check required anti-affinity, host ports, ReadWriteOnce volumes and quotas first",
         code="no-ready-replica",
     )
 

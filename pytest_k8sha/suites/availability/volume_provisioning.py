@@ -56,10 +56,8 @@ def defaults(cluster: Cluster) -> list[str]:
     "A claim of the default StorageClass is bound in time, and the next pod reads the data written to it",
     severity="high",
     impact="exercise",
-    why=(
-        "A pod whose claim is not bound does not start, and a volume that loses its data is noticed after the "
-        "first drain."
-    ),
+    why="A pod whose claim is not bound does not start, and a volume that loses its data is noticed after the "
+    "first drain.",
     remedy=(
         "Check that the provisioner runs, and that its volumes have a nodeAffinity for the nodes that can mount them."
     ),
@@ -92,11 +90,7 @@ def _judge_class(
 ) -> None:
     subject = ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1")
     claims = cluster.resource("v1", "PersistentVolumeClaim")
-    spec = {
-        "accessModes": ["ReadWriteOnce"],
-        "storageClassName": name,
-        "resources": {"requests": {"storage": SIZE}},
-    }
+    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": name, "resources": {"requests": {"storage": SIZE}}}
     claim = claims.create({"metadata": {"name": nonce("claim")}, "spec": spec}, namespace)
     pods: list[Object] = []
     try:

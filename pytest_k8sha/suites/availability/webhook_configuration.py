@@ -26,10 +26,8 @@ if TYPE_CHECKING:
     "Admission webhooks can be called, survive the loss of a node, and do not block their own recovery",
     severity="critical",
     impact="observe",
-    why=(
-        "While a webhook that fails closed is down, the API server rejects the writes that it matches. If these "
-        "include its own pods, system pods, nodes, or the pods of a webhook that it needs, it can never start again."
-    ),
+    why="While a webhook that fails closed is down, the API server rejects the writes that it matches. If these "
+    "include its own pods, system pods, nodes, or the pods of a webhook that it needs, it can never start again.",
     remedy="Run two replicas on two nodes, and exclude kube-system and the webhook's own namespace from its rules.",
     controls=REDUNDANCY,
     causes=[

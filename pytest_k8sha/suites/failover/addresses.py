@@ -80,10 +80,8 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     severity="high",
     impact="observe",
     why="A cluster delivers packets for its own ranges locally, so they never reach the other cluster.",
-    remedy=(
-        "Move one cluster to unused ranges, which usually means rebuilding it, or connect the clusters through "
-        "gateways that translate addresses."
-    ),
+    remedy="Move one cluster to unused ranges, which usually means rebuilding it, or connect the clusters through "
+    "gateways that translate addresses.",
     controls=NETWORK_CONTROLS,
     clusters=2,
     causes=[Cause("connected-ranges-overlap", "broken", "The address ranges of {object} overlap")],

@@ -24,10 +24,8 @@ if TYPE_CHECKING:
     severity="high",
     impact="observe",
     why="A change that was made in one cluster only is missing in the other when that one has to serve.",
-    remedy=(
-        "Declare the difference as an override if it is intended. Otherwise review `kubectl diff` first, then apply "
-        "the same manifests to the cluster that the finding names."
-    ),
+    remedy="Declare the difference as an override if it is intended. Otherwise review `kubectl diff` first, then apply "
+    "the same manifests to the cluster that the finding names.",
     controls=["SOC2:CC8.1", "ISO-27001:A.8.9", "NIST-800-53r5:CM-2", "NIST-800-53r5:CM-6", "DORA:9"],
     clusters=2,
     causes=[Cause("clusters-differ", "loss", "{object} {differs|differ} between clusters")],

@@ -8,12 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import (
-    group_of,
-    labels_of,
-    name_of,
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import group_of, labels_of, name_of, value_at
 from pytest_k8sha.clusters.providers.twin import redaction
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
 from pytest_k8sha.core.errors import ApiError, KindNotServed

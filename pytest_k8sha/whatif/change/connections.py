@@ -7,10 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
-    name_of,
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS

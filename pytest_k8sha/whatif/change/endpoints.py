@@ -6,10 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
-    is_serving,
-    labels_of,
-)
+from pytest_k8sha.clusters.kube.objects import is_serving, labels_of
 from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.workloads.results import Subject

@@ -6,10 +6,7 @@ import copy
 import json
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import (
-    annotations_of,
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 
 if TYPE_CHECKING:

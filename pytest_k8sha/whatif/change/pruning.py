@@ -6,12 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.changes import DEPLOYMENT_TOOLS, managed_by
-from pytest_k8sha.clusters.kube.objects import (
-    labels_of,
-    name_of,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import labels_of, name_of, owner_of, value_at
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.whatif.change.manifests import Key
 

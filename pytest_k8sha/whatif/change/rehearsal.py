@@ -8,11 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cluster import Cluster
-from pytest_k8sha.clusters.kube.objects import (
-    group_of,
-    is_being_deleted,
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import group_of, is_being_deleted, value_at
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import policies, provider, reader
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown

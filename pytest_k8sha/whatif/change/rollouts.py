@@ -6,10 +6,7 @@ import re
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
-    name_of,
-    value_at,
-)
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
 from pytest_k8sha.rules.workloads.results import Subject

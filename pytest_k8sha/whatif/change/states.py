@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import (
-    owner_of,
-)
+from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef

@@ -73,10 +73,8 @@ def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
         yield Finding.failed(
             obj,
             f"it was last written by {' and '.join(writers)} as {removal}",
-            remedy=(
-                f"move the manifest or the client to {removal.successor}, and apply it before the upgrade; if that "
-                f"is done or the client is retired, remove {' and '.join(traces)}"
-            ),
+            remedy=f"move the manifest or the client to {removal.successor}, and apply it before the upgrade; if that "
+            f"is done or the client is retired, remove {' and '.join(traces)}",
             code=f"removed-api:{removal.api_version}",
         )
 
@@ -138,10 +136,8 @@ def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str,
         yield Finding.failed(
             subject,
             f"1.{minor} removes it, and a client has requested it since the API server started",
-            remedy=(
-                "find the client by the annotation k8s.io/deprecated in the audit log, and update it; the metric "
-                "is reset only when the API server restarts"
-            ),
+            remedy="find the client by the annotation k8s.io/deprecated in the audit log, and update it; the metric "
+            "is reset only when the API server restarts",
             code="requested-api",
         )
     if not requested:

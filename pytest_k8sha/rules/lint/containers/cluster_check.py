@@ -28,10 +28,8 @@ RULE = "the pod template has none of the errors that k8sha lint reports for scri
     "No command, probe or backup script has a mistake that its pod template shows",
     severity="high",
     impact="observe",
-    why=(
-        "A pipe that hides a failed dump, a program that the image lacks, or a data directory outside the claim shows"
-        " only when the backup or the data is needed."
-    ),
+    why="A pipe that hides a failed dump, a program that the image lacks, or a data directory outside the claim shows"
+    " only when the backup or the data is needed.",
     remedy="Correct the pod template as the finding describes.",
     controls=REDUNDANCY,
     causes=[Cause("pod-template-mistake", "broken", "{object} {has|have} a script, probe or setting that cannot work")],

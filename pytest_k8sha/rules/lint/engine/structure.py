@@ -28,13 +28,7 @@ UNKNOWN = Rule(
     "not do what the file says.",
     "remove the field or spell it as the schema does",
 )
-MISSING = Rule(
-    "CHL-011",
-    "error",
-    "A required field is missing",
-    "The API server rejects the object.",
-    "add the field",
-)
+MISSING = Rule("CHL-011", "error", "A required field is missing", "The API server rejects the object.", "add the field")
 TYPE = Rule(
     "CHL-012",
     "error",
