@@ -508,6 +508,7 @@ NAMES = {
     "suites.restore.manifests": {"Subject": "BackupInspection"},
     "suites.restore.rerun": {"Object": "clusters.kube.resources:Object", "LEFT": "JOB_TTL"},
     "suites.restore.volumes": {
+        "Object": "clusters.kube.resources:Object",
         "API": "systems.csi_snapshots.snapshots:API",
         "DEFAULT_CLASS": "systems.csi_snapshots.snapshots:DEFAULT_CLASS",
         "READY_TIMEOUT": "systems.csi_snapshots.snapshots:READY_TIMEOUT",

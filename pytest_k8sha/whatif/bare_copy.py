@@ -16,7 +16,7 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import control_plane
 from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
-from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, remedy_for
 from pytest_k8sha.clusters.providers.twin.store import Store
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Impact
@@ -27,7 +27,6 @@ from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Faults
-    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.replicas import Source
 

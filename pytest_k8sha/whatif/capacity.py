@@ -14,13 +14,11 @@ from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.whatif import unschedulable
-from pytest_k8sha.whatif.outcomes import CAPACITY, Shortage
-from pytest_k8sha.whatif.replicas import accepts
+from pytest_k8sha.whatif.outcomes import CAPACITY, Outcome, Shortage
+from pytest_k8sha.whatif.replicas import Replica, accepts
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.whatif.outcomes import Outcome
-    from pytest_k8sha.whatif.replicas import Replica
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 
 Amounts = Counter[str]

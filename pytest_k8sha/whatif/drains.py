@@ -13,12 +13,11 @@ from pytest_k8sha.rules.workloads import budgets
 from pytest_k8sha.rules.workloads.budget_arithmetic import bound_field
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import Subject
-from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome
+from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome, Scenario
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.whatif.outcomes import Scenario
     from pytest_k8sha.whatif.replicas import Replica
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 

@@ -11,11 +11,10 @@ from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif import verdicts
-from pytest_k8sha.whatif.outcomes import CAPACITY
+from pytest_k8sha.whatif.outcomes import CAPACITY, Effect, Outcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.whatif.outcomes import Effect, Outcome
 
 _CONTROL_PLANE = Subject(ObjectRef.for_name("control plane"))
 _NODE_CAPACITY = Subject(ObjectRef.for_name("node capacity"))

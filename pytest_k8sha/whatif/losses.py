@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.rules.workloads import taints
-from pytest_k8sha.whatif.outcomes import Cause, Outcome
+from pytest_k8sha.whatif.outcomes import Cause, Outcome, Scenario
 
 if TYPE_CHECKING:
-    from pytest_k8sha.whatif.outcomes import Scenario
     from pytest_k8sha.whatif.replicas import Replica
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 

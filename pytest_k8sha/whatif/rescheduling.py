@@ -10,12 +10,11 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.rules.workloads import node_affinity, pod_quotas, pod_resources
 from pytest_k8sha.whatif import stateful_sets, unschedulable
-from pytest_k8sha.whatif.admission import other_scheduler
+from pytest_k8sha.whatif.admission import Admission, other_scheduler
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, Effect
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.whatif.admission import Admission
     from pytest_k8sha.whatif.placement import Placement
     from pytest_k8sha.whatif.replicas import Replica
 

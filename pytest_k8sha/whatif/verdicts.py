@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.whatif.outcomes import CAPACITY
-
-if TYPE_CHECKING:
-    from pytest_k8sha.whatif.outcomes import Blocker, Effect, Outcome, Scenario, Shortage
+from pytest_k8sha.whatif.outcomes import CAPACITY, Blocker, Effect, Outcome, Scenario, Shortage
 
 COLOCATED = "replicas-colocated"
 _BY_DESIGN = frozenset(

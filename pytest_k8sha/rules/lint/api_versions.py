@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from functools import cache
 
 from pytest_k8sha.clusters.kube import object_types
+from pytest_k8sha.clusters.kube.normalize import group_of
 
 _KINDS = {
     "v1": "ConfigMap Endpoints LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod PodTemplate "
@@ -77,21 +78,21 @@ def class_of(version: str, kind: str) -> str:
     name = object_types.class_of(version, kind) if version.islower() else ""
     if not name or not {"apiVersion", "metadata"} <= object_types.fields(name).keys():
         return ""  # the client also has classes for parts of objects, such as V1Container
-    return name if kind not in SERVED or _group(version) == _group(SERVED[kind]) else ""
+    return name if kind not in SERVED or group_of(version) == group_of(SERVED[kind]) else ""
 
 
 @cache
 def not_served(version: str, kind: str) -> NotServed | None:
     """Returns why a kind is not served. None if it is, or if a CustomResourceDefinition or another tool may define
     it."""
-    group = _group(version)
+    group = group_of(version)
     if class_of(version, kind) or (version, kind) == ("v1", "Event"):
         return None
     if kind == "PodSecurityPolicy" and group in GROUPS:
         remedy = "remove it, and label the namespace for Pod Security Admission"
         return NotServed("kind", f"no current Kubernetes serves {kind}", remedy)
     if kind in SERVED:
-        misspelt = get_close_matches(group.lower(), [_group(SERVED[kind])], cutoff=0.9)
+        misspelt = get_close_matches(group.lower(), [group_of(SERVED[kind])], cutoff=0.9)
         # The group of a custom resource contains a dot.
         if "." in group and group not in GROUPS and not misspelt and not object_types.class_of(version, kind):
             return None
@@ -114,7 +115,3 @@ def _unknown_kind(version: str, kind: str) -> NotServed | None:
         kinds = _KINDS[version].replace(" ", ", ")
         return NotServed("kind", message, f"write the apiVersion of its own API group, or one of these kinds: {kinds}")
     return None
-
-
-def _group(version: str) -> str:
-    return version.rpartition("/")[0]

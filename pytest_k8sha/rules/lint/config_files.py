@@ -12,10 +12,9 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint.containers.pods import Scope
 from pytest_k8sha.rules.lint.engine.documents import UNREADABLE
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, moved, source_of
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, Rule, moved, source_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.lint.files import Text
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -21,7 +21,7 @@ from pytest_k8sha.rules.lint import (
     skipped,
     text_files,
 )
-from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet, usual_namespace
 from pytest_k8sha.rules.lint.system_rules import rules_for
@@ -29,7 +29,6 @@ from pytest_k8sha.rules.lint.tenants import definitions
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.engine.finding import Rule
     from pytest_k8sha.rules.lint.files import Text, Texts
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.lint.skipped import Skipped

@@ -9,19 +9,16 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.lint import kinds
-from pytest_k8sha.rules.lint.custom_resources import MANIFEST_AUTOSCALERS, PASSIVE_RESOURCES
+from pytest_k8sha.rules.lint.custom_resources import MANIFEST_AUTOSCALERS, PASSIVE_RESOURCES, ManifestAutoscaler
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.finding import Report
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
-from pytest_k8sha.rules.workloads.custom_kinds import WORKLOAD_KINDS, by_group_and_kind, controller_labels
-from pytest_k8sha.rules.workloads.model import Inventory, Workload
+from pytest_k8sha.rules.workloads.custom_kinds import WORKLOAD_KINDS, WorkloadKind, by_group_and_kind, controller_labels
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.custom_resources import ManifestAutoscaler
     from pytest_k8sha.rules.lint.objects import Manifest
-    from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
-    from pytest_k8sha.rules.workloads.model import Object
 
 DEFAULT = "default"
 

@@ -9,16 +9,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.lint.containers.pods import PROBES, Pod, Scope
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, severity_of
+from pytest_k8sha.rules.lint.containers.pods import PROBES, Container, Pod, Scope
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity, severity_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.lint.containers.pods import Container
     from pytest_k8sha.rules.lint.declarations import ObjectRule
-    from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.workloads.objects import Object
 
 

@@ -17,13 +17,12 @@ from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
-from pytest_k8sha.rules.lint.files import STDIN
+from pytest_k8sha.rules.lint.files import STDIN, Text
 from pytest_k8sha.rules.lint.skipped import Skipped
 from pytest_k8sha.rules.lint.variables import Variables
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.shapes import Shape
-    from pytest_k8sha.rules.lint.files import Text
 
 
 UNREADABLE = Rule(

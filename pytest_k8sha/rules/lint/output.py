@@ -10,13 +10,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import output
 from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
-from pytest_k8sha.rules.lint.linter import NOTHING_EVALUATED
-from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE
+from pytest_k8sha.rules.lint.linter import NOTHING_EVALUATED, Result
+from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE, Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
-    from pytest_k8sha.rules.lint.linter import Result
-    from pytest_k8sha.rules.lint.skipped import Skipped
 
 NAMED = 5
 """How many names a line about skipped input lists."""

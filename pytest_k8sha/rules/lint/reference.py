@@ -6,12 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.lint import objects, rule_runner
 from pytest_k8sha.rules.lint.config_files import CONFIG_FORMATS
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, declared_in
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, Declaration, declared_in
 from pytest_k8sha.rules.lint.system_rules import LINT_RULES
 from pytest_k8sha.rules.lint.text_files import TEXT_FORMATS, TextFormat
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.declarations import Declaration
     from pytest_k8sha.rules.lint.engine.finding import Rule
 
 PREFACE = """\

@@ -6,15 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.lint.api_versions import NotServed
-from pytest_k8sha.rules.lint.engine.shapes import read_bundle
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.engine.shapes import Shape
+from pytest_k8sha.rules.lint.engine.shapes import Shape, read_bundle
 
 
 @dataclass(frozen=True, eq=False)

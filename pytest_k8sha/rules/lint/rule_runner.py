@@ -10,7 +10,7 @@ from pytest_k8sha.rules.lint import text_files
 from pytest_k8sha.rules.lint.api_versions import class_of
 from pytest_k8sha.rules.lint.config_files import lint_config_map
 from pytest_k8sha.rules.lint.containers import backups, container_spec, health_checks, kubectl, scripts, servers
-from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
@@ -18,7 +18,6 @@ from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Pod
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object

@@ -11,13 +11,12 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Severity as CheckSeverity
 from pytest_k8sha.rules.check_index import bundled_checks, installed_checks
 from pytest_k8sha.rules.lint import api_versions
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import Rule, Severity
 from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.engine.finding import Severity
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
 

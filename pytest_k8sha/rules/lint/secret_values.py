@@ -7,11 +7,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint.engine import structure
-from pytest_k8sha.rules.lint.engine.finding import LintFinding
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import Rule
 
 _NOT_A_KEY = re.compile(r"[^-.\w/\[\]]")
 """Without a space after the colon, YAML reads ``password:secret`` in braces as one key."""

@@ -8,12 +8,11 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.registry import ExtensionPoint, systems
+from pytest_k8sha.core.registry import ExtensionPoint, System, systems
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, by_kind, combined, declared_in
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.core.registry import System
     from pytest_k8sha.rules.lint.containers.pods import Container, Scope
     from pytest_k8sha.rules.lint.declarations import Declaration, Source
     from pytest_k8sha.rules.workloads.objects import Object

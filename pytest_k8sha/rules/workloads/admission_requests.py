@@ -7,16 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.workloads import match_conditions
 from pytest_k8sha.rules.workloads.match_conditions import Partial
-from pytest_k8sha.rules.workloads.model import controller
+from pytest_k8sha.rules.workloads.model import Object, controller
 from pytest_k8sha.rules.workloads.objects import labels_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Object
 
 NAME_LABEL = "kubernetes.io/metadata.name"
 

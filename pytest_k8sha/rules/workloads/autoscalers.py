@@ -14,7 +14,7 @@ from pytest_k8sha.rules.workloads.container_fields import is_placeholder
 from pytest_k8sha.rules.workloads.controls import CAPACITY
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_autoscaler
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, age
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload, age
 from pytest_k8sha.rules.workloads.results import code_of, require
 from pytest_k8sha.rules.workloads.scale_to_zero import AutoscalerProblem
 from pytest_k8sha.rules.workloads.workload import long_running
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 
 WARM_UP = 300.0

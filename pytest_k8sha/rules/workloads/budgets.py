@@ -24,7 +24,7 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes.disruption_budgets import fix_coverage
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_budget
-from pytest_k8sha.rules.workloads.model import require, subject
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, require, subject
 from pytest_k8sha.rules.workloads.objects import owner_of, value_at
 from pytest_k8sha.rules.workloads.updates import rollout
 
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 __all__ = ["bound", "coverage", "desired_healthy", "rollout", "satisfiable", "scaled", "selected_replicas"]
 
@@ -55,7 +54,7 @@ def _coverage_in(manifests: Manifests) -> Iterator[Finding]:
     impact="observe",
     why="Without a PodDisruptionBudget a drain may evict all replicas at once; with two, the API server rejects "
     "every eviction.",
-    remedy=("Create one PodDisruptionBudget with maxUnavailable: 1 for each workload of two or more replicas."),
+    remedy="Create one PodDisruptionBudget with maxUnavailable: 1 for each workload of two or more replicas.",
     controls=REDUNDANCY,
     on_manifests=_coverage_in,
     causes=[

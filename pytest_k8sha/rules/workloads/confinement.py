@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.workloads import node_affinity
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, REQUIRED, affinity_selector
-from pytest_k8sha.rules.workloads.topology import NODE_KEYS, PLACES, claim_names, equivalent_keys
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Workload
-    from pytest_k8sha.rules.workloads.topology import Topology
+from pytest_k8sha.rules.workloads.topology import NODE_KEYS, PLACES, Topology, claim_names, equivalent_keys
 
 POD = "spec.template.spec"
 

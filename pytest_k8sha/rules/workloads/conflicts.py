@@ -114,7 +114,7 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     "No two workloads of a namespace select the same pods",
     severity="high",
     impact="observe",
-    why=("The Service of one workload sends traffic to the pods of the other, and budgets and autoscalers count both."),
+    why="The Service of one workload sends traffic to the pods of the other, and budgets and autoscalers count both.",
     remedy="Give the pods of each workload a label of their own, and select by it. A selector is immutable: create the "
     "workload under a new name, and delete the old one when the new pods are ready.",
     controls=REDUNDANCY,

@@ -23,14 +23,12 @@ from pytest_k8sha.rules.workloads.container_fields import (
 )
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
-from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
 _IDENTICAL = "liveness-equals-readiness"

@@ -18,13 +18,12 @@ from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, unma
 from pytest_k8sha.rules.workloads.container_fields import describe_handler, field_path, is_placeholder
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
-from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
 from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 DEFAULT_GRACE = 30

@@ -10,10 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.rules.workloads.objects import controller, labels_of, owner_of
+from pytest_k8sha.rules.workloads.objects import Object, controller, labels_of, owner_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
 

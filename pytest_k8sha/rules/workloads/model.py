@@ -7,21 +7,10 @@ from collections.abc import Callable, Mapping
 from functools import cached_property, wraps
 from typing import Any, TypeVar
 
+from pytest_k8sha.clusters.kube.objects import controller, is_ready, is_serving, is_terminated, labels_of, value_at
 from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
-from pytest_k8sha.rules.workloads.objects import (
-    Object,
-    age,
-    budget_selects,
-    controller,
-    is_ready,
-    is_serving,
-    is_terminated,
-    labels_of,
-    newest,
-    subject,
-    value_at,
-)
+from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of

@@ -9,13 +9,11 @@ from itertools import chain, product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.workloads import node_affinity, node_bound_pods
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import labels_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
-
     Term = list[Mapping[str, Any]]
 
 _POD_PIN = re.compile(r"kubernetes\.io/hostname|metadata\.name")

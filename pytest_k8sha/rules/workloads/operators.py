@@ -7,12 +7,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.workloads.objects import group_of, value_at
+from pytest_k8sha.rules.workloads.objects import Object, group_of, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
     from pytest_k8sha.rules.workloads.indexes import Indexes
-    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
 

@@ -8,23 +8,15 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, is_terminated, labels_of, owner_of, value_at
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.rules.workloads import custom_kinds, operators
-from pytest_k8sha.rules.workloads.objects import (
-    annotations_of,
-    group_of,
-    is_terminated,
-    labels_of,
-    newest,
-    owner_of,
-    value_at,
-)
+from pytest_k8sha.rules.workloads.objects import Object, newest
 from pytest_k8sha.rules.workloads.unmanaged_pods import NO_SERVICE, runs_to_completion
 from pytest_k8sha.rules.workloads.workload import Workload, has_template, role_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
-    from pytest_k8sha.rules.workloads.objects import Object
 
     Scale = tuple[int, str]
     """A replica count and the field that holds it."""

@@ -15,15 +15,13 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.rules.workloads.fixes import services as service_fixes
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.manifests import unknown_services
-from pytest_k8sha.rules.workloads.model import SINGLE_WORKER
+from pytest_k8sha.rules.workloads.manifests import Manifests, unknown_services
+from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.selector_targets import selectors
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services"]
 

@@ -8,12 +8,11 @@ from dataclasses import replace
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec
 
-from pytest_k8sha.core.finding import Location
+from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.rules.workloads import operators, scale_to_zero
 from pytest_k8sha.rules.workloads.objects import owner_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 P = ParamSpec("P")

@@ -17,18 +17,15 @@ from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.results import listed
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, terms_of
-from pytest_k8sha.rules.workloads.topology import PLACES, Topology
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
+from pytest_k8sha.rules.workloads.topology import PLACES, Tie, Topology, Volume
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
-    from pytest_k8sha.rules.workloads.spread_terms import Term
-    from pytest_k8sha.rules.workloads.topology import Tie, Volume
 
 RULE = "a required spread constraint leaves room for the replacement of a lost replica"
 ONE_REPLICA = "one replica cannot be spread (see AVL-WRK-001)"

@@ -15,12 +15,11 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.rules.catalogue import check
+from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.catalogue import Cause
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.objects import Object
 

@@ -17,15 +17,13 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import remedies, scale_to_zero
 from pytest_k8sha.rules.workloads.controls import CAPACITY
-from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
+from pytest_k8sha.rules.workloads.model import Inventory, Object, subject
 from pytest_k8sha.rules.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 WINDOW = 300
 """The default stabilization window for scaling down, in seconds."""

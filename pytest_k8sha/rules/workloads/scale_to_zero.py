@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads import operators
-from pytest_k8sha.rules.workloads.objects import annotations_of, value_at
+from pytest_k8sha.rules.workloads.objects import Object, annotations_of, value_at
 from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, WorkloadScaler
 from pytest_k8sha.rules.workloads.operators import AutoscalerProblem as AutoscalerProblem
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.indexes import Indexes
-    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
 

@@ -20,17 +20,15 @@ from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
-from pytest_k8sha.rules.workloads.model import ZONE, is_ready
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload, is_ready
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.replacements import ONE_REPLICA, replaceable
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, terms_of
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
-    from pytest_k8sha.rules.workloads.spread_terms import Term
 
 __all__ = ["PLACES", "UNKNOWN", "losses", "placed", "placement", "replaceable", "spread_constraints"]
 

@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.model import is_ready, require
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready, require
 from pytest_k8sha.rules.workloads.results import code_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 RESTARTS = 5
 """A container with more restarts than this is considered to be crash-looping."""

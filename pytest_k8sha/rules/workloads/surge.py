@@ -9,12 +9,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube import quantity
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.workloads import custom_kinds
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.spread_terms import REQUIRED
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
     from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 
 

@@ -5,16 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.workloads import node_affinity, node_lifecycle
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import labels_of
 from pytest_k8sha.rules.workloads.taints import admits
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 PLACES = {HOST: "node", ZONE: "zone"}
 

@@ -15,14 +15,13 @@ from pytest_k8sha.rules.workloads.budget_arithmetic import counts, selected_repl
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, subject
+from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, Inventory, Object, Workload, subject
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.manifests import Manifests
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _RULE = "during a rollout, as many replicas stay available as the budget requires, and at least one"
 _NO_SURGE = "surge-pod-blocked"

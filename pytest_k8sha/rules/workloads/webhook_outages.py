@@ -7,18 +7,13 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.rules.workloads.admission_requests import NAME_LABEL, Request
-from pytest_k8sha.rules.workloads.model import controller
-from pytest_k8sha.rules.workloads.webhooks import RULE
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Object
-    from pytest_k8sha.rules.workloads.webhooks import Hook
+from pytest_k8sha.rules.workloads.model import Object, controller
+from pytest_k8sha.rules.workloads.webhooks import RULE, Hook
 
 SYSTEM_NAMESPACES = ("kube-system", "calico-system", "cilium", "kube-flannel")
 """Where kube-proxy, DNS and the network plugin run. The API server reaches no Service without them."""

@@ -5,14 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.injectors import proxy_names
-from pytest_k8sha.rules.workloads.objects import annotations_of, group_of, labels_of, owner_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
+from pytest_k8sha.rules.workloads.objects import Object, annotations_of, group_of, labels_of, owner_of
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 """The built-in kinds of workloads."""

@@ -18,12 +18,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import at_once, eventually
 from pytest_k8sha.disaster_recovery.failover.mechanisms.commands import perform
-from pytest_k8sha.disaster_recovery.multicluster.api_balancers import systems_by_name
+from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan, systems_by_name
 from pytest_k8sha.faults.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
 
 TIMEOUT = 60.0
 """Seconds for a command, and for the proxy to stop or start."""

@@ -17,7 +17,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.model import Inventory, subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 MIN_REQUESTS = 110

@@ -17,7 +17,7 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, node_fault, pod_fault
 from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
-from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.node_ports import node_address, node_port
 from pytest_k8sha.faults.probes.outage import Fault
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.core.fix import Fix
-    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 

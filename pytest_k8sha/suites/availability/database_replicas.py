@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.failover_trial import LOCK_MARGIN, REJOIN_TIMEOUT
-from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of
+from pytest_k8sha.disaster_recovery.databases.operators import Database, await_primary, primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.disaster_recovery.databases.services import services_of
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
@@ -26,7 +26,6 @@ from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.rules.judge import Judge
 
 CATCH_UP_TIMEOUT = 45.0

@@ -12,7 +12,7 @@ from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import canary, failure_domains
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import PodState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Target
     from pytest_k8sha.faults.chaos.engines.blocking_budgets import Blockage
-    from pytest_k8sha.faults.probes.state_recorder import PodState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.faults.probes.transition import ObservedTransition
     from pytest_k8sha.rules.judge import Judge
@@ -198,7 +197,7 @@ def _elsewhere(pods: list[PodState], node: str) -> list[PodState]:
     why=(
         "A drain that does not finish blocks every upgrade of nodes, and a forced one ignores the PodDisruptionBudgets."
     ),
-    remedy=("Correct the budget that blocks evictions, or the reason why replacements do not start."),
+    remedy="Correct the budget that blocks evictions, or the reason why replacements do not start.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2"],
     causes=[

@@ -11,12 +11,11 @@ from pytest_k8sha.faults.chaos.engines.blocking_budgets import is_by_budget
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import budgets, node_autoscalers, unmanaged_pods
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, is_ready
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _RETRY_INTERVAL = 0.3
 

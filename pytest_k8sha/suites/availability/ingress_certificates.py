@@ -26,7 +26,7 @@ from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.model import Object, subject
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Object
 
 AT_ONCE = 8
 """The maximum number of concurrent handshakes."""

@@ -15,7 +15,7 @@ from pytest_k8sha.faults.probes.node_ports import address_of
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads import route_apis
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
-from pytest_k8sha.rules.workloads.model import subject
+from pytest_k8sha.rules.workloads.model import Inventory, Object, subject
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 SERVICE = "k8sha.dev/controller-service"
 """The IngressClass annotation that names the controller's Service, as ``NAMESPACE/NAME``."""

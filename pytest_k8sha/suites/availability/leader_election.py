@@ -7,6 +7,7 @@ import math
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -169,9 +170,7 @@ def _await_running_leaders(cluster: Cluster, allowed: float) -> dict[str, dict[s
         vacant = any(lease and not _holder(lease) and faults.running(name) for name, lease in leases.items())
         return not vacant and all(member is None or member in faults.running(name) for name, member in holders.items())
 
-    def read_leases() -> dict[str, dict[str, Any] | None]:
-        return control_plane.leader_leases(cluster)
-
+    read_leases = partial(control_plane.leader_leases, cluster)
     try:
         return eventually(
             read_leases, what="the leaders are running", timeout=allowed, interval=0.3, accept=have_leaders

@@ -19,14 +19,13 @@ from pytest_k8sha.faults.probes.loss import compare
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.objective import pace
-from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.outage import Outage
     from pytest_k8sha.rules.judge import Judge
 
 RATE = 5.0

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
-from pytest_k8sha.faults.meshes.callers import summary
+from pytest_k8sha.faults.meshes.callers import Reply, summary
 from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes.interval import Interval
@@ -24,7 +24,6 @@ from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.meshes.callers import Reply
     from pytest_k8sha.faults.meshes.testbed import Testbed
     from pytest_k8sha.rules.judge import Judge
 

@@ -9,7 +9,7 @@ StatefulSet must then wait, since a second pod with the same name could write be
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -23,9 +23,9 @@ from pytest_k8sha.faults.chaos.engines.nodes import MERGE
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import failure_domains
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
-from pytest_k8sha.faults.probes.transition import toleration
+from pytest_k8sha.faults.probes.transition import ObservedTransition, toleration
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
 from pytest_k8sha.suites.availability import control_sets
@@ -33,9 +33,7 @@ from pytest_k8sha.suites.availability.draining import choose_worker, require_wor
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.faults.probes.transition import ObservedTransition
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
@@ -255,7 +253,9 @@ def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
 def judge_names(judge: Judge, loss: NodeLossResult) -> None:
     """Checks that no two pods share a name while the node may still be running, and that each pod is recreated once the
     node is declared lost."""
-    for affected in _stateful(loss.shares):
+    for affected in loss.shares:
+        if not affected.stateful:
+            continue
         early = loss.moment(lambda state, s=affected: bool(s.successors(state)))  # type: ignore[misc]
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
@@ -320,7 +320,3 @@ def _inconclusive_reason(loss: NodeLossResult, affected: AffectedWorkload) -> st
         return f"{reason}: they tolerate a lost node for ever"
     longer = f"kubelet within {2 * loss.threshold.within + affected.tolerated:g}s"
     return f"{reason}: they tolerate a lost node for {affected.tolerated:g} s; raise the time limit: {longer!r}"
-
-
-def _stateful(workloads: Sequence[AffectedWorkload]) -> Iterator[AffectedWorkload]:
-    return (affected for affected in workloads if affected.stateful)

@@ -19,7 +19,7 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitT
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
-from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.node_ports import node_address
 from pytest_k8sha.faults.probes.outage import Fault
@@ -37,7 +37,6 @@ from pytest_k8sha.suites.availability import control_sets
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.experiment import Report
-    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
 

@@ -13,11 +13,11 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
-from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.draining import require_workloads
 
@@ -26,11 +26,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.chaos.engine import Target
     from pytest_k8sha.faults.chaos.experiment import Experiment
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.faults.probes.transition import ObservedTransition
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _LIVENESS_DELAY = 3.0
 """Seconds to wait after a thaw, in case a liveness probe that has already failed kills the container."""

@@ -17,19 +17,17 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
 from pytest_k8sha.faults.probes import canary
-from pytest_k8sha.faults.probes.failure_domains import stands_on
+from pytest_k8sha.faults.probes.failure_domains import Place, stands_on
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import UNREACHABLE, ObservedTransition, toleration
-from pytest_k8sha.rules.workloads.model import is_ready
+from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready
 from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engine import Observation, Plan
     from pytest_k8sha.faults.chaos.experiment import Experiment
-    from pytest_k8sha.faults.probes.failure_domains import Place
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 NOT_READY_TIMEOUT = 75.0
 """The maximum seconds until an unresponsive node is NotReady: 50 s by default (40 s before 1.32), plus 50 %."""

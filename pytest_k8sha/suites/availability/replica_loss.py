@@ -18,18 +18,16 @@ from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.experiment import Experiment
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault_spec
-from pytest_k8sha.faults.probes.availability import availability
+from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
-from pytest_k8sha.rules.workloads.model import is_serving, subject
+from pytest_k8sha.rules.workloads.model import Object, is_serving, subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.target import Target
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Object
 
 
 MAX_PODS = 3

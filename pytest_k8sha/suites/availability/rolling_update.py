@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import NO_FRONT, Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
@@ -23,7 +23,6 @@ from pytest_k8sha.suites.availability.rollouts import UNPULLABLE_IMAGE, Rollout,
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.faults.probes.state_recorder import ClusterState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory, Workload

@@ -18,7 +18,7 @@ from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import scale_down, service_frontends
-from pytest_k8sha.rules.workloads.model import age
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age
 from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
 WARMUP_SECONDS = 120.0

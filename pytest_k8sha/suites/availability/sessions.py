@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.probes.state_recorder import StateRecorder
+from pytest_k8sha.faults.probes.state_recorder import ClusterState, StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import service_frontends
@@ -24,7 +24,6 @@ from pytest_k8sha.suites.availability.pod_loss import PodTarget, answering_pod, 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.state_recorder import ClusterState
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory

@@ -13,7 +13,7 @@ from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.api import apiread
 from pytest_k8sha.faults.probes.control_plane import SERVER_NAME
-from pytest_k8sha.faults.probes.interval import worst
+from pytest_k8sha.faults.probes.interval import Interval, worst
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.faults.probes.availability import Probe
-    from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.availability.balancer_hosts import Reading
 

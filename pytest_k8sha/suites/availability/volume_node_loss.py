@@ -26,7 +26,7 @@ from pytest_k8sha.faults.probes import failure_domains, thresholds
 from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
-from pytest_k8sha.faults.probes.volume_store import volume_store
+from pytest_k8sha.faults.probes.volume_store import VolumeStore, volume_store
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_affinity, taints
 from pytest_k8sha.rules.workloads.inventory import is_judged
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
-    from pytest_k8sha.faults.probes.volume_store import VolumeStore
     from pytest_k8sha.faults.probes.writer import LedgerWriter
     from pytest_k8sha.rules.judge import Judge
 

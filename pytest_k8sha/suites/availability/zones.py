@@ -15,7 +15,7 @@ from pytest_k8sha.faults.probes import failure_domains
 from pytest_k8sha.faults.probes.state_recorder import StateRecorder
 from pytest_k8sha.faults.probes.traffic import Traffic
 from pytest_k8sha.rules.workloads import service_frontends
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory
 from pytest_k8sha.suites.availability.draining import require_workloads
 
 if TYPE_CHECKING:
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.failure_domains import Place
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
 
 

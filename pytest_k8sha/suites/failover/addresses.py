@@ -17,7 +17,7 @@ from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.address_ranges import NOUNS, AddressRange, Membership, Purpose
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.lint.engine.finding import severity_of
-from pytest_k8sha.rules.workloads.objects import subject
+from pytest_k8sha.rules.workloads.objects import Object, subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.fleet import READ_TIMEOUT, cause_code, readable_clusters
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.objects import Object
 
 T = TypeVar("T")
 

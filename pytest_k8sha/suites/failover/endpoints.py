@@ -14,18 +14,16 @@ from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.faults.probes.one_shot import ask
+from pytest_k8sha.faults.probes.one_shot import Replies, ask
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
+from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS, ResolvedName
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
-    from pytest_k8sha.faults.probes.one_shot import Replies
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.suites.failover.service_dns import ResolvedName
 
 TIMES = 3
 """Requests to each endpoint."""

@@ -19,19 +19,16 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, customize_for_cluster
-from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine, Placement, members_of
-from pytest_k8sha.disaster_recovery.multicluster.propagation import LOAD, NOTE, measure_arrival, missing
+from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, HubEngine, Placement, members_of
+from pytest_k8sha.disaster_recovery.multicluster.propagation import LOAD, NOTE, Arrival, measure_arrival, missing
 from pytest_k8sha.faults.chaos.engine import Observation
-from pytest_k8sha.faults.chaos.spec import COMPONENTS
+from pytest_k8sha.faults.chaos.engine import Plan as FaultPlan
+from pytest_k8sha.faults.chaos.spec import COMPONENTS, ExperimentSpec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine, Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-    from pytest_k8sha.disaster_recovery.multicluster.hub import Feature
-    from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
-    from pytest_k8sha.faults.chaos.engine import Plan as FaultPlan
-    from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.rules.judge import Judge
 
 

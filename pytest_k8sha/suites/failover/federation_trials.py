@@ -17,13 +17,12 @@ from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTR
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
-from pytest_k8sha.suites.failover.federation_sample import judge_time, outage, temporary_sample
+from pytest_k8sha.suites.failover.federation_sample import Sample, judge_time, outage, temporary_sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
     from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.suites.failover.federation_sample import Sample
 
 REPLICAS_PER_WEIGHT = 2
 REBALANCE_INTERVAL = 10.0

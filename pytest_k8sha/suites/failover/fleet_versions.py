@@ -55,7 +55,7 @@ def current(judge: Judge, fleet_state: Overview) -> None:
     severity="high",
     impact="observe",
     why="Outside of the supported skew it is untested whether pods start.",
-    remedy=("Drain and upgrade the nodes that are named, one at a time."),
+    remedy="Drain and upgrade the nodes that are named, one at a time.",
     controls=FLEET_CONTROLS,
     causes=[Cause("version-skew")],
 )

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.faults.meshes.callers import summary
+from pytest_k8sha.faults.meshes.callers import Caller, Reply, summary
 from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
@@ -22,7 +22,6 @@ from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
-    from pytest_k8sha.faults.meshes.callers import Caller, Reply
     from pytest_k8sha.rules.judge import Judge
 
 LOCAL, REMOTE = "local", "remote"

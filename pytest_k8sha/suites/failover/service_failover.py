@@ -11,7 +11,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import parts
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.faults.probes.split_brain import writer_terms
+from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, writer_terms
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.subjects import about
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import Trial
     from pytest_k8sha.faults.probes.loss import Loss
-    from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite
     from pytest_k8sha.rules.judge import Judge
 
 

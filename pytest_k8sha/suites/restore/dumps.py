@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.databases import dump_source
-from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS, DumpFiles
+from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS, DumpFiles, Latest
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import ClaimServer
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.faults.probes.interval import Interval
@@ -29,7 +29,6 @@ from pytest_k8sha.suites.restore.rerun import rerun
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest
     from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase

@@ -13,8 +13,8 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.databases import comparison, dump_source, dump_stores, job_runs, scratch_pod
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import StoredDumpRestore
-from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import BadDump
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import StoredDumpRestore, Table
+from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import BadDump, ScratchPod
 from pytest_k8sha.disaster_recovery.databases import operators
 from pytest_k8sha.disaster_recovery.databases.engine import Login, Server
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
@@ -31,9 +31,7 @@ from pytest_k8sha.suites.restore.controls import RESTORE
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import Table
     from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import Dump
-    from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import ScratchPod
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 

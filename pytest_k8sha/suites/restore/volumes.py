@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan
     from pytest_k8sha.rules.judge import Judge
-
-Object = dict[str, Any]
 
 WRITEBACK_DELAY = 60.0
 """Seconds after which written data is on the disk, and so in a snapshot, even without an fsync."""

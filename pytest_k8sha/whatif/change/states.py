@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import owner_of
-from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, remedy_for
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.results import Subject
@@ -17,7 +17,6 @@ from pytest_k8sha.whatif.replicas import Replica, Source
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.whatif.change.effects import Effect
     from pytest_k8sha.whatif.change.pruning import Pruning

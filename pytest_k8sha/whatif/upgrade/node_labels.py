@@ -14,12 +14,11 @@ from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.objects import display_name
 from pytest_k8sha.whatif.scenarios import UNIFORM_POOL_LABELS
 from pytest_k8sha.whatif.upgrade import manual_labels, node_selectors
-from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, kubelet_minor
+from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade, kubelet_minor
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.node_selectors import NodeSelector
-    from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 MASTER = "node-role.kubernetes.io/master"
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"

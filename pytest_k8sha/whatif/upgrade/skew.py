@@ -5,17 +5,13 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.results import listed
-from pytest_k8sha.whatif.upgrade.plan import kubelet_minor
+from pytest_k8sha.whatif.upgrade.plan import Upgrade, kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 _LISTED = 3
 _PROXY = "kube-proxy"

@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS
+from pytest_k8sha.whatif.upgrade.plan import STORAGE, WORKLOADS, Upgrade
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.whatif.upgrade.plan import Upgrade
 
 _REMOVED = {
     "photonPersistentDisk": 16,

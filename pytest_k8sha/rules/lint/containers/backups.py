@@ -11,14 +11,12 @@ from pytest_k8sha.rules.lint import mistakes
 from pytest_k8sha.rules.lint.containers.scripts import option_state
 from pytest_k8sha.rules.lint.containers.shell import Command
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
-from pytest_k8sha.rules.lint.system_rules import catalogue
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
+from pytest_k8sha.rules.lint.system_rules import Dump, catalogue
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Container, Script
-    from pytest_k8sha.rules.lint.engine.finding import Severity
-    from pytest_k8sha.rules.lint.system_rules import Dump
 
 HIDDEN_FAILURE = Rule(
     "LNT-005",

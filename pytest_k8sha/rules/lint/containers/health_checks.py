@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.containers.pods import SHELLS
+from pytest_k8sha.rules.lint.containers.pods import SHELLS, Container, Script
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
@@ -14,7 +14,6 @@ from pytest_k8sha.rules.lint.system_rules import image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
 
 BLIND_CHECK = Rule(

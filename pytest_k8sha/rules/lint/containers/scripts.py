@@ -8,14 +8,13 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, SHELLS
+from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, SHELLS, Container, Script
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import Rule
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, Script
     from pytest_k8sha.rules.lint.containers.shell import Command
 
 MISSING_PROGRAM = Rule(

@@ -9,15 +9,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.containers.pods import is_within
+from pytest_k8sha.rules.lint.containers.pods import Container, File, is_within
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
-from pytest_k8sha.rules.lint.system_rules import image_of, server_of
+from pytest_k8sha.rules.lint.system_rules import Server, image_of, server_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, File
-    from pytest_k8sha.rules.lint.system_rules import Server
 
 INIT_SCRIPTS = "/docker-entrypoint-initdb.d"
 """Where the entrypoints of database images look for scripts."""

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.engine.finding import Rule
+from pytest_k8sha.rules.lint.engine.finding import Report, Rule, Severity
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import Report, Severity
 
 UNREADABLE = Rule(
     "CHL-001",

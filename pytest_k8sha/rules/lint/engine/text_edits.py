@@ -7,14 +7,9 @@ import re
 from bisect import bisect_right, insort
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.yaml_io.tree import scalar
-from pytest_k8sha.rules.lint.engine.finding import Edit
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report
+from pytest_k8sha.core.yaml_io.tree import Node, scalar
+from pytest_k8sha.rules.lint.engine.finding import Edit, LintFinding, Report
 
 Edits = tuple[Edit, ...]
 

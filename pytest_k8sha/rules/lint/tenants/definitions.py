@@ -9,17 +9,15 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Report, Rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, Report, Rule
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
 from pytest_k8sha.rules.lint.files import STDIN
-from pytest_k8sha.rules.lint.objects import CODES
+from pytest_k8sha.rules.lint.objects import CODES, Manifest
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 SCHEMA = Rule(

@@ -6,16 +6,14 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.rules.workloads.budget_arithmetic import desired_healthy, selected_replicas
 from pytest_k8sha.rules.workloads.fixes import rollouts
-from pytest_k8sha.rules.workloads.fixes.planner import is_editable, per_workload, replacing
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload, replacing
 from pytest_k8sha.rules.workloads.objects import owner_of, subject, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.core.fix import Change
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 

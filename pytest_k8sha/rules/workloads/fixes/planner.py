@@ -10,7 +10,7 @@ from functools import cached_property, wraps
 from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.core.errors import ApiError
-from pytest_k8sha.rules.workloads.model import ZONE
+from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import subject, value_at
 from pytest_k8sha.rules.workloads.remedies import workload_of
 from pytest_k8sha.rules.workloads.topology import Topology
@@ -18,7 +18,6 @@ from pytest_k8sha.rules.workloads.topology import Topology
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Fix
-    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 T = TypeVar("T")
 

@@ -5,21 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.rules.workloads import scale_to_zero
 from pytest_k8sha.rules.workloads.budget_arithmetic import desired_healthy
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
-from pytest_k8sha.rules.workloads.fixes.planner import is_editable, per_workload
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.spread_terms import terms_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.core.fix import Change
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Workload
 
 
 def _may_scale(planner: Planner, workload: Workload) -> bool:

@@ -10,7 +10,7 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.workloads import surge
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.container_fields import field_path
-from pytest_k8sha.rules.workloads.fixes.planner import per_workload
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.objects import is_ready, value_at
 from pytest_k8sha.rules.workloads.spread_terms import terms_of
 from pytest_k8sha.rules.workloads.topology import claim_names
@@ -18,7 +18,6 @@ from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
     from pytest_k8sha.rules.workloads.model import Object, Workload
 
 DATA_PORTS = frozenset(

@@ -10,15 +10,13 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.workloads.container_probes import distinct_probes, probes
 from pytest_k8sha.rules.workloads.container_shutdown import shutdown
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets
-from pytest_k8sha.rules.workloads.fixes.planner import is_editable, replacing
-from pytest_k8sha.rules.workloads.model import Inventory
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, replacing
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import owner_of, subject
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Object, Workload
 
 
 def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> bool:

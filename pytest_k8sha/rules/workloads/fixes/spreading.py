@@ -9,17 +9,14 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.workloads.confinement import confinement
 from pytest_k8sha.rules.workloads.fixes import rollouts
-from pytest_k8sha.rules.workloads.fixes.planner import per_workload
-from pytest_k8sha.rules.workloads.model import HOST, ZONE
+from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, terms_of
+from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, Term, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.fixes.planner import Planner
-    from pytest_k8sha.rules.workloads.model import Object, Workload
-    from pytest_k8sha.rules.workloads.spread_terms import Term
 
 REPLICAS = 3
 """The number of replicas that a fix scales a workload to."""

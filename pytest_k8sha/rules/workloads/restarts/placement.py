@@ -14,14 +14,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.workloads import node_affinity, pod_resources
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.objects import is_terminated, labels_of, value_at
-from pytest_k8sha.rules.workloads.restarts.next_pods import claim_names
+from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, claim_names
 from pytest_k8sha.rules.workloads.taints import admits
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Inventory, Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
-    from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 
 DEFAULT_SCHEDULERS = {None, "default-scheduler", "gke.io/optimize-utilization-scheduler"}
 

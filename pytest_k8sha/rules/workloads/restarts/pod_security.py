@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from pytest_k8sha.rules.workloads.objects import annotations_of, value_at
+from pytest_k8sha.rules.workloads.objects import Object, annotations_of, value_at
 from pytest_k8sha.rules.workloads.pod_resources import containers
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
 
 _CAPABILITIES = {
     "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",

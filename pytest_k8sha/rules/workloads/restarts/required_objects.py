@@ -6,12 +6,11 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.rules.workloads.objects import owner_of, value_at
+from pytest_k8sha.rules.workloads.objects import Object, owner_of, value_at
 from pytest_k8sha.rules.workloads.pod_references import Reference, references
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.restarts.admission import Admission
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.workloads import pod_resources
-from pytest_k8sha.rules.workloads.objects import value_at
+from pytest_k8sha.rules.workloads.objects import Object, value_at
 from pytest_k8sha.rules.workloads.pod_resources import Amounts, amounts, declared, show
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.objects import Object
 
 
 def violations(limit_range: Object, spec: Object) -> Iterator[str]:
