@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options, recorded_run
+from pytest_k8sha.cli import console, options, recorded_run
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.findings import Offender
@@ -53,7 +54,7 @@ def accept(
     with their ids, and so are inconclusive subjects, which you can accept in the same way. An exception covers the same
     check, cluster, subject and cause code, and nothing else.
     """
-    from pytest_k8sha.cli import console, damaged_records
+    from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load, teams
     from pytest_k8sha.reports.exceptions import apply, rule_for
@@ -85,7 +86,6 @@ def accept(
 def _find(finding: str, model: ReportModel) -> list[Offender]:
     """Returns the finding with this id, the only finding of this check, or the findings of this problem or cause.
     Raises `UsageError`."""
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, offenders
 
     matching = {
@@ -121,7 +121,6 @@ def _of_problems(reference: str, model: ReportModel) -> list[Offender]:
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports.model import severity_rank
 
     unique = {offender.id: offender for offender in findings}.values()
@@ -146,7 +145,6 @@ def _text(offender: Offender) -> str:
 def _date(text: str | None) -> date:
     """Parses ``--until``. Raises `UsageError` for an invalid date or one in the past."""
     from pytest_k8sha.core import clock
-    from pytest_k8sha.core.errors import UsageError
 
     try:
         day = date.fromisoformat(_required("--until", text))
@@ -159,8 +157,6 @@ def _date(text: str | None) -> date:
 
 
 def _required(option: str, value: str | None) -> str:
-    from pytest_k8sha.core.errors import UsageError
-
     if not value or not value.strip():
         raise UsageError(f"an exception needs {option}", remedy="k8sha accept FINDING --until DATE --reason TEXT")
     return value.strip()

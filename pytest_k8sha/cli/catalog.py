@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.settings import bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.catalogue import Catalogue
@@ -22,8 +23,6 @@ COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls",
 @options.debug
 def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None:
     """List every check of the suites in FOLDERS (default: the bundled suites)."""
-    from pytest_k8sha.cli import console
-
     rows = described(read(folders))
     if as_json:
         console.dump(rows)
@@ -44,7 +43,6 @@ def read(folders: tuple[Path, ...] = ()) -> Catalogue:
     """Returns the catalogue of the folders, or of the bundled suites, with the bundled mutants and those of all
     installed systems."""
     from pytest_k8sha.core.registry import systems
-    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.rules.catalogue import Catalogue
     from pytest_k8sha.rules.mutants import of_system
 

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import chaos_run, options
+from pytest_k8sha.cli import chaos_run, console, options
 from pytest_k8sha.cli.subcommands import ExtensibleGroup
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.shapes import Bundle
@@ -48,8 +49,6 @@ def lint(
 
     Exit code 2 when a file cannot be read, 1 with errors, 5 without any experiment, else 0.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.faults.chaos.lint import linter
     from pytest_k8sha.faults.chaos.lint.fix import fix_file
     from pytest_k8sha.rules.lint.engine import output
@@ -78,7 +77,6 @@ def lint(
 @options.debug
 def rules(*, markdown: bool, as_json: bool) -> None:
     """List every rule of the linter."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.faults.chaos.lint import catalogue
 
     all_rules = catalogue.rules()

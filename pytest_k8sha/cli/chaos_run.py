@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -61,8 +63,7 @@ def run(
     remove the fault. Exit code 0 when every fault took effect and was removed, and the service met its objective; 1
     otherwise, or when that is unknown; 2 when an experiment was refused.
     """
-    from pytest_k8sha.cli import chaos_view, console
-    from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+    from pytest_k8sha.cli import chaos_view
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.core.signals import Interruption
     from pytest_k8sha.faults.chaos import files
@@ -128,8 +129,6 @@ def _run(
 
 def _note(text: str) -> None:
     """Prints a note. A closed terminal is ignored, so that the teardown continues."""
-    from pytest_k8sha.cli import console
-
     with suppress(OSError):
         console.note(text)
 
@@ -150,8 +149,6 @@ def _cluster(
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.recover import sweep
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.suites.undo_handlers import WAYS
 
     settings, registry = Settings.from_environment(), Registry()
@@ -178,8 +175,6 @@ def _cluster(
 
 
 def _show(summary: dict[str, Any]) -> None:
-    from pytest_k8sha.cli import console
-
     for finding in summary["findings"]:
         console.say(f"{finding['verdict']}: {finding['subject']}: {finding['seen']}")
     if summary.get("probe"):

@@ -7,6 +7,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import bundled
+
 
 @dataclass
 class Selection:
@@ -19,8 +22,6 @@ class Selection:
 
     @property
     def root(self) -> Path:
-        from pytest_k8sha.core.settings import bundled
-
         return bundled("suites").parent if self.bundled else Path.cwd()
 
 
@@ -36,8 +37,6 @@ def select(
     Check ids are looked up in the given suites and paths, or in every bundled suite. Raises `UsageError` with the
     closest valid name.
     """
-    from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.rules.catalogue import ID_PATTERN
 
     suite_paths = {path.name: path for path in sorted(bundled("suites").iterdir()) if any(path.glob("test_*.py"))}
@@ -72,7 +71,6 @@ def select(
 
 def _nodes(ids: Iterable[str], paths: Iterable[str]) -> list[str]:
     """Returns the node ids of the checks and groups. Raises `UsageError` for an id that is in none of the paths."""
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.rules.catalogue import Catalogue
 
     nodes = Catalogue.of(Path(path.partition("::")[0]) for path in paths).nodes

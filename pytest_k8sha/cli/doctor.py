@@ -12,14 +12,15 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.local.programs import Finder
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core.settings import Settings
 
 GOOD, WARNING, BAD = "good", "warning", "bad"
 
@@ -58,10 +59,8 @@ def doctor(cluster: tuple[str, ...], *, prepare: bool, as_json: bool) -> None:
     Requests are sent only to clusters given by --cluster. The exit code is 0 when the local provider can run here and
     each given cluster responds, else 3.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import from_options
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     settings, registry = Settings.from_environment(), Registry()
@@ -112,8 +111,6 @@ def _python() -> Iterator[Item]:
 
 
 def _programs(settings: Settings) -> Iterator[Item]:
-    from pytest_k8sha.core.errors import K8shaError
-
     go = _go()
     finder = _finder(settings, lambda _: None)
     missing = False
@@ -157,7 +154,6 @@ def _programs(settings: Settings) -> Iterator[Item]:
 
 def _snapshot_tools(finder: Finder) -> Item:
     from pytest_k8sha.clusters.providers.local.components import STORE_TOOLS
-    from pytest_k8sha.core.errors import K8shaError
 
     name = "etcd snapshot tools"
     try:
@@ -172,14 +168,12 @@ def _snapshot_tools(finder: Finder) -> Item:
 
 def _finder(settings: Settings, progress: Progress) -> Finder:
     from pytest_k8sha.clusters.providers.local.programs import Finder
-    from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
     return Finder(settings, DEFAULT_KUBERNETES, progress=progress)
 
 
 def _go() -> str:
     from pytest_k8sha.core import processes
-    from pytest_k8sha.core.errors import K8shaError
 
     path = shutil.which("go")
     if not path:
@@ -193,10 +187,7 @@ def _go() -> str:
 def _machine(settings: Settings) -> Iterator[Item]:
     import psutil
 
-    for name, folder, variable in (
-        ("state", settings.state, "K8SHA_STATE"),
-        ("cache", settings.cache, "K8SHA_CACHE"),
-    ):
+    for name, folder, variable in (("state", settings.state, "K8SHA_STATE"), ("cache", settings.cache, "K8SHA_CACHE")):
         base = _existing(folder)
         if not (base.is_dir() and os.access(base, os.W_OK | os.X_OK)):
             yield Item("machine", name, BAD, f"{folder} cannot be written", f"set {variable} to a writable folder")
@@ -216,7 +207,6 @@ def _machine(settings: Settings) -> Iterator[Item]:
 def _ports() -> Item:
     from pytest_k8sha.clusters.providers.local import layout, ports
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.errors import K8shaError
 
     needed = 2 * layout.ports_needed(1)
     with temporary.folder() as folder:
@@ -243,7 +233,6 @@ def _leftovers(settings: Settings) -> Iterator[Item]:
 
 def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-    from pytest_k8sha.core.errors import K8shaError
 
     provisioner = ClusterProvisioner(settings, registry, lambda _: None)
     for name, state in provisioner.kept().items():
@@ -260,7 +249,6 @@ def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
 
 def _contexts() -> Iterator[Item]:
     from pytest_k8sha.clusters.kube import kubeconfig
-    from pytest_k8sha.core.errors import K8shaError
 
     files = ", ".join(map(str, kubeconfig.paths()))
     try:
@@ -299,7 +287,6 @@ def probe(settings: Settings, registry: Registry, order: Any) -> dict[str, dict[
     """Returns the capabilities of each cluster. A cluster that does not exist yet is reported, not created."""
     from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.errors import K8shaError
 
     facts: dict[str, dict[str, Any]] = {}
     with temporary.folder() as folder:
@@ -336,8 +323,6 @@ def _free(folder: Path) -> int | None:
 
 
 def _show(items: list[Item], probed: dict[str, dict[str, Any]], *, good: bool) -> None:
-    from pytest_k8sha.cli import console
-
     topic = ""
     for item in items:
         if item.topic != topic:

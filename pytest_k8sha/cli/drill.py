@@ -11,7 +11,8 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import INTERRUPTED
 from pytest_k8sha.cli.drill_new import new
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.settings import Settings, bundled
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
@@ -26,7 +27,6 @@ def drill() -> None:
 
 def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.drills import files
 
     if not file.exists():
@@ -106,8 +106,6 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.spec import FleetSpec
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.errors import NotEvaluated
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.drills.spec import step_id, walk
     from pytest_k8sha.faults.chaos.engines.registry import engine_for
     from pytest_k8sha.faults.chaos.experiment import Experiment
@@ -161,7 +159,6 @@ def run(file: Path, cluster: tuple[str, ...], fleet: Path | None, out: Path, *, 
     of the same names. Exit code: 0 passed, 1 failed or inconclusive, 2 invalid input, 3 environment, 130 interrupted.
     """
     from pytest_k8sha.cli.drill_view import View
-    from pytest_k8sha.core.errors import Inconclusive
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.conclusion import describe

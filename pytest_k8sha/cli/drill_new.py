@@ -9,6 +9,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands, durations
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import bundled
 
 SCENARIOS = ("lost-pod", "lost-node", "lost-zone", "lost-etcd-member", "lost-quorum", "namespace-restore", "tabletop")
 
@@ -53,7 +54,6 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
     from ruamel.yaml.scalarstring import DoubleQuotedScalarString as Quoted
 
     from pytest_k8sha.core import files as _files
-    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.drills import files
 
     file = file or Path("drills", f"{scenario}.drill.yaml")

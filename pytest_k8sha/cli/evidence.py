@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable
 
 controls_option = click.option(
@@ -21,9 +21,8 @@ controls_option = click.option(
 
 def require_extra() -> None:
     """Raises `EnvironmentFailure` unless the libraries for signatures and time stamps are installed."""
-    if missing := [
-        name for name in ("in_toto_attestation", "securesystemslib", "rfc3161_client") if not find_spec(name)
-    ]:
+    missing = [name for name in ("in_toto_attestation", "securesystemslib", "rfc3161_client") if not find_spec(name)]
+    if missing:
         raise EnvironmentFailure(
             f"evidence packs need {', '.join(missing)}",
             remedy="pip install in-toto-attestation rfc3161-client securesystemslib",
@@ -77,7 +76,6 @@ def pack(
     The exit code is 0 when the pack was written, whatever the verdict.
     """
     require_extra()
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports import controls
     from pytest_k8sha.reports.evidence.pack import make
     from pytest_k8sha.reports.evidence.signing import SigningKey

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options, recorded_run
+from pytest_k8sha.cli import console, options, recorded_run
+from pytest_k8sha.core.settings import bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -48,7 +49,6 @@ def explain(
     The argument is a check id such as AVL-PDB-001, or a cause or problem id that `k8sha findings` lists. A check or
     a cause needs no run.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports import json_export, problem_lookup
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import problems
@@ -95,7 +95,6 @@ def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
 
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
-    from pytest_k8sha.core.settings import bundled
     from pytest_k8sha.rules.catalogue import Catalogue
     from pytest_k8sha.rules.lint import reference
 

@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.subcommands import ExtensibleGroup
+from pytest_k8sha.core.errors import ImpactRefused, UsageError
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState
@@ -43,8 +45,6 @@ def failover() -> None:
 @options.debug
 def status(plan: Path, cluster: str, *, as_json: bool) -> None:
     """Show which member is active, according to the mechanism of a PLAN."""
-    from pytest_k8sha.cli import console
-
     with _mechanism(plan, cluster, Impact.OBSERVE) as (_, how):
         current = how.status()
     if as_json:
@@ -105,7 +105,6 @@ def _check_ceiling(cluster: str, impact: Impact) -> None:
     sent."""
     from pytest_k8sha.clusters import spec
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core.errors import ImpactRefused
 
     for name, order in spec.from_options([cluster], Registry()).clusters.items():
         if order.ceiling and Impact.parse(order.ceiling) < impact:
@@ -122,8 +121,6 @@ def _mechanism_cluster(name: str, cluster: str) -> dict[str, ClusterState]:
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-    from pytest_k8sha.core.errors import UsageError
-    from pytest_k8sha.core.settings import Settings
 
     registry = Registry()
     if not cluster:
@@ -150,8 +147,6 @@ def _send_command(
     ``done`` decides from the active member and the first member whether the command took effect. Raises `WaitTimeout`
     if it has not after the plan's ``pause``.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.core.wait import eventually
 
     with _mechanism(plan, cluster, Impact.DISRUPT) as (failover_plan, how):

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options, recorded_run
+from pytest_k8sha.cli import console, options, recorded_run
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -53,8 +55,6 @@ def findings(
     RUN is a record or its folder (default: k8sha-out). A problem is one object with one cause; `k8sha explain`,
     `k8sha fix` and `k8sha accept` take its id or its cause. The exit code is 0 whatever the problems.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports import gaps, json_export
     from pytest_k8sha.reports.labels import plural
     from pytest_k8sha.reports.model import severity_rank
@@ -112,8 +112,6 @@ def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
     """Raises `UsageError` for a check that is not in the run, since an empty list would look like a pass."""
     from difflib import get_close_matches
 
-    from pytest_k8sha.core.errors import UsageError
-
     names = sorted({result.name.upper() for result in (*model.results, *model.absent)})
     for prefix in prefixes:
         if not any(name.startswith(prefix) for name in names):
@@ -130,7 +128,6 @@ def _contains(problem: Problem, search: str) -> bool:
 
 def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     """Yields the problems by cause. Each is one line, so that grep finds it."""
-    from pytest_k8sha.core.text import one_line
     from pytest_k8sha.reports.screen import cut
 
     by_cause: dict[str, list[Problem]] = {}

@@ -89,11 +89,9 @@ def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
     if len(items) == 1:
         return items[0]
     together = ", ".join(items)
-    return (
-        f"[{together}]"
-        if len(together) < MAX_INLINE
-        else "".join(["[", *(f"\n        {i}," for i in items), "\n    ]"])
-    )
+    if len(together) < MAX_INLINE:
+        return f"[{together}]"
+    return "".join(["[", *(f"\n        {i}," for i in items), "\n    ]"])
 
 
 def _requests(objects: list[Manifest]) -> Iterator[Request]:

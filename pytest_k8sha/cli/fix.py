@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options, recorded_run
+from pytest_k8sha.cli import console, options, recorded_run
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fix_plan import Plan
@@ -49,8 +50,6 @@ def fix(
     objects that another tool manages are commented out, because it would revert them. Problems that need a decision
     are listed with their remedies.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports import fix_plan
     from pytest_k8sha.reports.labels import plural
 
@@ -99,7 +98,6 @@ def _select(references: Sequence[str], model: ReportModel) -> list[Problem]:
 def _write(plan: Plan, out: Path) -> list[Path]:
     """Writes the files. Raises `UsageError` for a folder with other files, which could be taken for current fixes."""
     from pytest_k8sha.core import files
-    from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
     from pytest_k8sha.reports import fix_plan
 
     contents = {out / name: text for name, text in fix_plan.files(plan).items()}
@@ -117,7 +115,6 @@ def _write(plan: Plan, out: Path) -> list[Path]:
 
 
 def _dump(plan: Plan, model: ReportModel, paths: Sequence[Path]) -> None:
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports.json_export import problems_as_json
 
     steps = [

@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.subcommands import ExtensibleGroup
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -46,7 +48,6 @@ def status(
     Without options: the clusters that `k8sha up` keeps. Exit code 1 when a cluster has a problem, or when its health or
     its nodes cannot be read.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.disaster_recovery.multicluster import overview
 
@@ -97,8 +98,6 @@ def drift(
     Fields that the API server sets are ignored, and so is the order of lists where it has no meaning. Values are not
     shown. Exit code 1 when something differs.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.disaster_recovery.multicluster import drift as drifts
     from pytest_k8sha.rules.workloads.namespaces import is_system
 
@@ -155,7 +154,6 @@ def opened(states: Mapping[str, ClusterState], *, ceiling: Impact | None = None)
 
 def show(result: Overview) -> None:
     """Prints the table, the permissions of each context, and the problems."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core import clock
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.disaster_recovery.multicluster import table
@@ -181,8 +179,6 @@ def _states(contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool)
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-    from pytest_k8sha.core.errors import UsageError
-    from pytest_k8sha.core.settings import Settings
 
     if contexts and all_contexts:
         raise UsageError("--context and --all-contexts are mutually exclusive")

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fault_table.table import FaultTable
@@ -59,7 +60,6 @@ def history(
     Reads stores of `k8sha nightly`, and folders with the records of runs and drills (default: k8sha-records and
     k8sha-trials). It contacts no cluster. The exit code is 0 when the page was written, whatever it shows.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core import files, temporary
     from pytest_k8sha.reports.history import json_export, page
     from pytest_k8sha.reports.history.build import build
@@ -106,8 +106,6 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
 
 
 def _show(result: History) -> None:
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.text import one_line
     from pytest_k8sha.reports.history import text
 
     opening = [f"{text.headline(result)}. {text.period(result)}", *text.warnings(result), text.states(result)]
@@ -160,9 +158,6 @@ def _changes(result: History) -> Iterator[tuple[str, str]]:
 
 
 def _show_faults(table: FaultTable) -> None:
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.text import one_line
-
     console.say()
     if not table.rows:
         console.say("No record names a workload, so there is no table of service by fault.")

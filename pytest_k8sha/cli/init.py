@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Mapping
@@ -11,8 +12,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.repository import Paths, Repository
@@ -83,7 +86,6 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
     The test applies the repository's manifests, kustomization or Helm chart (else the image of its Dockerfile), waits
     until the workloads are ready, and sends the requests of their probes. Existing files are not changed.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.cli.repository import Repository, chosen_source
 
     repository = Repository.at(folder)
@@ -120,7 +122,6 @@ def _first_test(repository: Repository, applied: Paths | None) -> tuple[str, dic
     """Returns the test module, the images that it needs with their Dockerfile folders, and notes for the user."""
     from pytest_k8sha.cli import first_test
     from pytest_k8sha.cli.repository import workloads
-    from pytest_k8sha.core.errors import UsageError
 
     if applied is None:
         name = _name(repository.root.resolve().name)
@@ -145,10 +146,6 @@ def _joined(paths: Paths) -> str:
 
 def _workflow(system: str, requirement: str) -> Mapping[Path, str]:
     """Returns the workflow, and this version of the action or template that it uses."""
-    import json
-
-    from pytest_k8sha.core.settings import bundled
-
     text, path, template, folder = SYSTEMS[system]
     used = bundled(*template.split("/"))
     workflow = text.format(package=json.dumps(requirement), tests=TESTS.as_posix())
@@ -157,8 +154,6 @@ def _workflow(system: str, requirement: str) -> Mapping[Path, str]:
 
 def _write(path: Path, text: str) -> bool:
     """Writes a file unless it exists, and returns whether it did. Raises `EnvironmentFailure`."""
-    from pytest_k8sha.core.errors import EnvironmentFailure
-
     if path.exists():
         return False
     try:
@@ -190,7 +185,6 @@ def _installed() -> str:
     Empty if it was installed from a local path, or by name from an index that CI does not know. The project is not on
     PyPI, where anyone could register its name (https://packaging.python.org/en/latest/specifications/direct-url/).
     """
-    import json
     from urllib.parse import urlsplit
 
     distribution = metadata.distribution("pytest-k8sha")

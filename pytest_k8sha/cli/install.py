@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from pytest_k8sha import __version__
-from pytest_k8sha.cli import options, run
+from pytest_k8sha.cli import console, options, run
 from pytest_k8sha.cli.rbac import secrets_option
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.errors import FileProblems, UsageError
@@ -66,7 +66,6 @@ def install(
     """
     import yaml
 
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS, Installation
     from pytest_k8sha.reports.nightly.store import split_bucket
     from pytest_k8sha.rules import permissions
@@ -112,11 +111,10 @@ def _nightly_arguments() -> list[str]:
 
     arguments = run.pytest_arguments()
     parameters = nightly.make_context("k8sha nightly", list(arguments)).params
-    receivers = parameters["notify"]
     if any("://" in split(text)[1] for text in parameters["notify_team"]):
         remedy = "put it into the job's Secret, and refer to its key: --notify-team TEAM=env:KEY"
         raise UsageError("the URL of a receiver is a secret", remedy=remedy)
-    if any("://" in receiver for receiver in receivers):
+    if any("://" in receiver for receiver in parameters["notify"]):
         raise UsageError("the URL of a receiver is a secret", remedy="put it into the job's Secret as K8SHA_NOTIFY")
     return arguments
 

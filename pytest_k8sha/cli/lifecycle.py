@@ -12,8 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState, Progress
@@ -31,8 +33,6 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     Without options: east and west, as `k8sha run` needs them. A later `k8sha run` or `pytest` reuses a cluster with the
     same name and options. The run, not this command, acts on the keys apply, images, build and tenants.
     """
-    from pytest_k8sha.cli import console
-
     with console.working("creating clusters") as progress:
         provisioner = _provisioner(progress)
         spec = options.read_fleet(cluster, fleet, provisioner.registry)
@@ -87,8 +87,6 @@ def _kept(keeper: ClusterProvisioner, spec: FleetSpec, progress: Progress) -> di
 @options.debug
 def status(*, as_json: bool) -> None:
     """Show the kept clusters: state, version, processes, memory and age."""
-    from pytest_k8sha.cli import console
-
     provisioner = _provisioner(_quiet)
     rows = [described(provisioner, state) for state in provisioner.kept().values()]
     if as_json:
@@ -126,9 +124,7 @@ def status(*, as_json: bool) -> None:
 @options.debug
 def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool) -> None:
     """Delete the kept clusters NAMES, or all of them, with their folders."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.clusters.runs import users
-    from pytest_k8sha.core.errors import UsageError
 
     if bool(names) == everything:
         raise UsageError("give the names of clusters, or --all", remedy="`k8sha status` lists them")
@@ -160,7 +156,6 @@ def described(keeper: ClusterProvisioner, state: ClusterState) -> dict[str, Any]
     ``alive`` is None if unknown."""
     from pytest_k8sha.clusters.providers.base import STATE_FILE
     from pytest_k8sha.core import clock
-    from pytest_k8sha.core.errors import K8shaError
 
     alive: bool | None = None
     with suppress(K8shaError):
@@ -180,7 +175,6 @@ def described(keeper: ClusterProvisioner, state: ClusterState) -> dict[str, Any]
 def _provisioner(progress: Progress) -> ClusterProvisioner:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-    from pytest_k8sha.core.settings import Settings
 
     return ClusterProvisioner(Settings.from_environment(), Registry(), progress)
 
@@ -211,7 +205,6 @@ def _processes(folder: str) -> tuple[int, int]:
 def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.errors import K8shaError
     from pytest_k8sha.core.model import Impact, Run
 
     with temporary.folder() as private:

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import JSON
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
@@ -49,9 +50,7 @@ def lint(ctx: click.Context, paths: tuple[Path, ...], *, format_: str, namespace
     """
     import sys
 
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core import garbage_collection, limits
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.rules.lint import files, fixes, linter, output
 
     if fix and any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths):

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -33,7 +35,6 @@ def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
     CLUSTER is the name of a cluster that `k8sha up` keeps, or context:NAME. Objects that every cluster generates are
     omitted; metadata.json has the counts. Only you can read the folder, because it holds every Secret.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 
@@ -64,7 +65,6 @@ def restore_manifests(ctx: click.Context, path: Path, *, into: str, overwrite: b
 
     Exit code 1 when an object is missing, different or unknown afterwards.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.core.safety.redact import Redactor
     from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
@@ -118,9 +118,7 @@ def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.core import clock, temporary
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.core.model import Impact, Run, nonce
-    from pytest_k8sha.core.settings import Settings
 
     registry = Registry()
     with temporary.folder() as private:

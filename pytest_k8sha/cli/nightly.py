@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import check_selection, options, run
+from pytest_k8sha.cli import check_selection, console, options, run
 from pytest_k8sha.cli.pytest_process import quiet_pytest
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
@@ -102,7 +103,7 @@ def nightly(
     Exit code: 0 nothing new, 1 a new finding, or a check or cluster without a result (see --fail-on), 2 usage, 3 the
     records, the reports, a notification or the metrics could not be delivered.
     """
-    from pytest_k8sha.cli import console, damaged_records
+    from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.core import clock, http_request, temporary
     from pytest_k8sha.core.notifications.receivers import resolve
     from pytest_k8sha.reports.model import Selection
@@ -193,7 +194,6 @@ def _observer(
     """Returns the cluster names, and the function that runs pytest on one cluster."""
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import processes, temporary
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if not clusters and fleet is None:
@@ -290,7 +290,6 @@ def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:
 
 
 def _show(outcome: Outcome, out: Path) -> None:
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports import summary
     from pytest_k8sha.reports.nightly import message
 
@@ -303,7 +302,6 @@ def _show(outcome: Outcome, out: Path) -> None:
 
 def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
     """Sends the notifications, and returns whether all were delivered."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.core.notifications.delivery import send
     from pytest_k8sha.reports.nightly import message
 
@@ -317,7 +315,6 @@ def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
 
 def _notify_teams(outcome: Outcome, teams: Mapping[str, TeamReceivers], link: str) -> list[str]:
     """Notifies each team, and returns those with a receiver that failed."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports.nightly.team_receivers import notify
 
     unnotified = []

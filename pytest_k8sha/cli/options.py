@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from pytest_k8sha.cli.app import DEBUG, JSON
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.settings import bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.registry import Registry
@@ -218,7 +220,6 @@ def split(values: Iterable[str]) -> list[str]:
 
 def suites(values: Iterable[str]) -> list[str]:
     """Returns the bundled suites that ``--suite`` names, or all of them. Raises `UsageError`."""
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.rules.catalogue import SUITES
 
     names = split(values)
@@ -238,15 +239,12 @@ def read_exceptions(path: Path | None) -> tuple[Path, list[Rule]] | None:
 
 def demo_fleet() -> Path:
     """Returns the default fleet file: ``east`` is configured correctly, ``west`` has isolation flaws."""
-    from pytest_k8sha.core.settings import bundled
-
     return bundled("fixtures", "fleets", "demo.yaml")
 
 
 def read_fleet(cluster: tuple[str, ...], fleet: Path | None, registry: Registry) -> FleetSpec:
     """Returns the fleet that the options describe, or the demo fleet. Raises `UsageError` and `FileProblems`."""
     from pytest_k8sha.clusters import spec
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if cluster and fleet:

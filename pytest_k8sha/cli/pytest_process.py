@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import Settings, bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.check_selection import Selection
@@ -58,9 +60,6 @@ def default_workers(clusters: int) -> str | None:
 
 def check_state() -> None:
     """Raises `EnvironmentFailure` if the state folder is not writable."""
-    from pytest_k8sha.core.errors import EnvironmentFailure
-    from pytest_k8sha.core.settings import Settings
-
     runs = Settings.from_environment().runs
     try:
         runs.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -76,8 +75,6 @@ def check_state() -> None:
 def check_workers(workers: str) -> None:
     from importlib.util import find_spec
 
-    from pytest_k8sha.core.errors import UsageError
-
     if workers != "auto" and not workers.isdigit():
         raise UsageError("-n takes a number or auto", value=workers)
     if find_spec("xdist") is None:
@@ -92,7 +89,6 @@ def quiet_pytest(folder: Path, chosen: Selection) -> tuple[list[str], dict[str, 
 def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
     """Creates the output folder with pytest's configuration. Returns it and the new path of an earlier record. Raises
     `EnvironmentFailure`."""
-    from pytest_k8sha.core.errors import EnvironmentFailure
     from pytest_k8sha.core.safety.hash_chain import refuse_busy
 
     folder = Path(os.path.abspath(out))  # noqa: PTH100 - without "..", which pytest keeps in the names of its own files
@@ -123,8 +119,6 @@ def _archive(record: Path) -> Path | None:
 
 def command_line(folder: Path, chosen: Selection) -> list[str]:
     from importlib.metadata import entry_points
-
-    from pytest_k8sha.core.settings import bundled
 
     installed = any(point.value == "pytest_k8sha.plugin" for point in entry_points(group="pytest11"))
     # The user's own tests use the configuration that pytest finds for them.

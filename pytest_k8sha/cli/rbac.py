@@ -7,7 +7,8 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.errors import UsageError
 
 API_GROUP = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)+")
 """Excludes the core group, whose subresources give access to pods, and ``*``, which includes that group."""
@@ -56,8 +57,6 @@ def rbac(
     No cluster is contacted. `k8sha rbac | kubectl apply -f -` creates the role. Its rules cover the checks of the
     chosen suites, and name no subresource.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.rules import permissions
     from pytest_k8sha.rules.tenancy import mapping

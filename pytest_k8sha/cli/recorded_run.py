@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import options
+from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.options import F
@@ -37,7 +38,6 @@ def read(
     Raises `UsageError` if there is no such record.
     """
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load
     from pytest_k8sha.reports.exceptions import apply
@@ -66,8 +66,6 @@ def arguments(
 
 def check_clusters(names: Iterable[str], model: ReportModel) -> None:
     """Raises `UsageError` for a name that no cluster of the run has."""
-    from pytest_k8sha.core.errors import UsageError
-
     clusters = [cluster.name for cluster in model.clusters if cluster.name]
     for name in names:
         if name not in clusters:

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
@@ -23,12 +24,10 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
     A killed drill is rolled back, and its record says so. Active runs are not touched.
     The exit code is 3 when something could not be removed.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.recover import Recovered
     from pytest_k8sha.clusters.recover import recover as clean_up
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.suites.undo_handlers import WAYS
 
     with console.working("looking for runs that were killed") as progress:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options, recorded_run
+from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.cli.evidence import controls_option
 from pytest_k8sha.core.errors import UsageError
 
@@ -54,7 +54,7 @@ def report(
     Records of several runs and shards are merged. Without -o, index.html is written next to the first record. The exit
     code is 0 when the report was written, whatever the verdicts. The record of a drill produces the drill's report.
     """
-    from pytest_k8sha.cli import console, damaged_records
+    from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import as_json as data
     from pytest_k8sha.reports import drill, exports, html, load, make, pdf, screen, teams, terminal
@@ -106,7 +106,7 @@ def report(
 def _drill_report(
     result: DrillResult, before: list[Path], out: Path, controls_file: Path | None, *, with_pdf: bool, as_json: bool
 ) -> None:
-    from pytest_k8sha.cli import console, damaged_records
+    from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.reports import controls, drill, html, pdf
 
     earlier = drill.load(before)

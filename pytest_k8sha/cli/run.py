@@ -52,12 +52,7 @@ class WithRest(click.Command):
 @options.results
 @options.debug
 def run(
-    what: tuple[str, ...],
-    *,
-    suite: tuple[str, ...],
-    check: tuple[str, ...],
-    skip: tuple[str, ...],
-    **values: Any,
+    what: tuple[str, ...], *, suite: tuple[str, ...], check: tuple[str, ...], skip: tuple[str, ...], **values: Any
 ) -> None:
     """Run the suites on a fleet and write the report.
 

@@ -8,6 +8,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.cli import console
+from pytest_k8sha.core.errors import UsageError
+
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.model import ReportModel
@@ -88,7 +91,6 @@ class Outcome:
     ) -> None:
         """Prints the result. ``code`` is the command's exit code, and ``arguments`` select this run in other commands.
         ``by_id`` is ignored: the record says which checks the user selected."""
-        from pytest_k8sha.cli import console
         from pytest_k8sha.reports.terminal import ROWS, Overview
 
         closing = [*self._exit_reasons(code), *notes, f"report: {self.page}"]
@@ -109,7 +111,6 @@ class Outcome:
 def last_whole(aside: Path | None) -> list[Path]:
     """Returns the newest complete earlier record in the folder. Compared with a truncated one, most findings would look
     new. ``aside`` is the newest record of all."""
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.reports import load
 
     for path in sorted(aside.parent.glob("record*.jsonl"), reverse=True)[:MAX_EARLIER_RECORDS] if aside else []:

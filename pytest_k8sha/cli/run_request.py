@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.cli import options, recorded_run
+from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.cli.pytest_process import (
     RECORD,
@@ -51,7 +51,6 @@ class RunRequest:
 
     def execute(self, selection: Selection, pytest_args: Sequence[str] = ()) -> tuple[int, Outcome | None]:
         """Returns the exit code, and the outcome if the run wrote a record."""
-        from pytest_k8sha.cli import console
         from pytest_k8sha.clusters.providers.registry import Registry
         from pytest_k8sha.core import processes, temporary
         from pytest_k8sha.core.safety.hash_chain import files

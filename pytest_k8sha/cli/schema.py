@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 
 KINDS = {
     "fleet": "a fleet file (`--fleet`)",
@@ -56,8 +56,6 @@ _MODELS = {
 @options.debug
 def schema(kind: str) -> None:
     """Print the JSON Schema (draft 2020-12) of a file type."""
-    from pytest_k8sha.cli import console
-
     console.dump(of(kind))
 
 

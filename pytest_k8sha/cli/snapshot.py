@@ -7,8 +7,9 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import Settings
 
 
 @click.command("snapshot")
@@ -21,13 +22,11 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
     Use the file with `k8sha whatif --snapshot FILE` or `--cluster NAME=twin,snapshot=FILE`. Only you can read it: it
     contains names, labels, images, addresses and permissions.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.providers.twin import gaps, reader, snapshot_file
     from pytest_k8sha.clusters.spec import from_options
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.settings import Settings
 
     if len(cluster) > 1:
         raise UsageError("a snapshot holds one cluster", remedy="run the command once for each cluster")

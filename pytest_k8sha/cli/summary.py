@@ -6,7 +6,8 @@ from pathlib import Path
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.core.errors import K8shaError
 
 
 @click.command("summary")
@@ -18,7 +19,6 @@ def summary(junit: Path) -> None:
     `pytest --junitxml JUNIT.XML` writes that file. If its folder has the record of the run, the problems to fix come
     first, and the output of the tests is folded. The exit code is 0 whatever the results.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.reports import junit as results
 
     heading, _, tests = results.markdown(results.read(junit)).rstrip().partition("\n")
@@ -31,8 +31,6 @@ def summary(junit: Path) -> None:
 
 def _overview(folder: Path) -> list[str]:
     """Returns the terminal result of the run in a folder, or nothing if it has no results that can be read."""
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import K8shaError
     from pytest_k8sha.reports import load
     from pytest_k8sha.reports.exceptions import apply
     from pytest_k8sha.reports.terminal import ROWS, Overview, arguments_for

@@ -8,9 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.tenants_find import find
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.text import csv_cell
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -64,7 +67,6 @@ def usage(
     from fractions import Fraction
 
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.rules.tenancy import prices as price_files
     from pytest_k8sha.rules.tenancy.models.registry import Models
     from pytest_k8sha.rules.tenancy.usage import Thresholds
@@ -110,8 +112,6 @@ def _described(spec: FleetSpec, registry: Registry, models: Any) -> Iterator[tup
     tenant."""
     from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.errors import UsageError
-    from pytest_k8sha.core.settings import Settings
 
     with temporary.folder() as folder:
         for name, order in spec.clusters.items():
@@ -141,9 +141,7 @@ def reach(
     context), and the tenants are those of the fleet file. The exit code is 1 when a connection is allowed or cannot be
     evaluated, else 0.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.rules.tenancy.models.registry import Models
     from pytest_k8sha.rules.tenancy.network import tenant_connections
 
@@ -177,8 +175,6 @@ def written(rows: Sequence[dict[str, Any]]) -> str:
     import csv
     import io
 
-    from pytest_k8sha.core.text import csv_cell
-
     text = io.StringIO()
     if rows:
         writer = csv.DictWriter(text, list(rows[0]), lineterminator="\n")
@@ -188,8 +184,6 @@ def written(rows: Sequence[dict[str, Any]]) -> str:
 
 
 def _show(rows: Sequence[dict[str, Any]], costs: Sequence[dict[str, Any]]) -> None:
-    from pytest_k8sha.cli import console
-
     console.table(
         ["cluster", "tenant", "quota", "resource", "used", "hard", "%", "state"],
         [[r[k] for k in ("cluster", "tenant", "quota", "resource", "used", "hard", "percent", "state")] for r in rows],

@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.proposal import Missed, Proposal
@@ -32,8 +34,6 @@ def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path
     and groups that are bound in them; comments give the reasons. Only Namespaces and RoleBindings are read. With
     `--mapping`, the exit code is 1 when the file omits a namespace or lists one that does not exist, else 0.
     """
-    from pytest_k8sha.cli import console
-    from pytest_k8sha.core.errors import EnvironmentFailure
     from pytest_k8sha.rules.tenancy import mapping as mapping_files
     from pytest_k8sha.rules.tenancy import proposal as proposals
 
@@ -64,8 +64,6 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
     from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.errors import UsageError
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.rules.tenancy import proposal as proposals
 
     if not clusters and fleet is None:
@@ -88,7 +86,6 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
 
 def _show(proposal: Proposal, missed: Sequence[Missed], absent: Sequence[str], path: str) -> None:
     """Prints the differences as a table, and the entries for tenants that are missing from the file."""
-    from pytest_k8sha.cli import console
     from pytest_k8sha.rules.tenancy.proposal import entry_lines
 
     if not (missed or absent):

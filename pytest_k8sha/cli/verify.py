@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import UsageError
 
 MAX_PROBLEMS = 30
@@ -43,7 +43,6 @@ def verify(
     signature of a pack, proves that the entire record was not replaced. The exit code is 0 when everything verifies,
     whatever the verdicts in it are, else 1.
     """
-    from pytest_k8sha.cli import console
     from pytest_k8sha.cli.evidence import require_extra
     from pytest_k8sha.reports.evidence import archive
 

@@ -136,8 +136,7 @@ class Chaos:
         whose rate is too low."""
         if probe is None and (self.wanted.abort is not None or self.wanted.objective is not None):
             raise UsageError(
-                "an objective and an abort condition need a probe",
-                remedy="chaos.run(probe), or chaos.running(probe)",
+                "an objective and an abort condition need a probe", remedy="chaos.run(probe), or chaos.running(probe)"
             )
         if probe is not None and probe.objective is None and self.wanted.objective is not None:
             raise UsageError(

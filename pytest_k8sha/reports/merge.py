@@ -22,15 +22,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Reader
 from pytest_k8sha.reports import copies, owners, teams
 from pytest_k8sha.reports.failed_drills import FailedDrills
-from pytest_k8sha.reports.model import (
-    ClusterView,
-    Digest,
-    Earlier,
-    ReportModel,
-    Result,
-    RunView,
-    Teardown,
-)
+from pytest_k8sha.reports.model import ClusterView, Digest, Earlier, ReportModel, Result, RunView, Teardown
 from pytest_k8sha.rules.system_checks import omitted
 
 if TYPE_CHECKING:
