@@ -151,10 +151,10 @@ def forbid(
     judge = about_persona(judge, persona, [attempt.namespace] if attempt.namespace else [])
     name = subject or f"{persona} tries to {attempt.what}"
 
-    def report_allowed(seen: str, reason: str, remedy: str) -> None:
+    def report_allowed(observation: str, reason: str, remedy: str) -> None:
         judge.bad(
             name,
-            seen=seen,
+            seen=observation,
             rule=rule,
             remedy=remedy or _default_remedy(reason),
             name=str(persona) if attempt.code else "",
@@ -168,8 +168,8 @@ def forbid(
         impersonates = any(header.lower().startswith("impersonate-") for header in attempt.headers)
         may, reason = (False, "") if impersonates else review(persona, attempt.pair, attempt.namespace)
         if may:
-            seen = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
-            report_allowed(seen, reason, remedy)
+            message = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
+            report_allowed(message, reason, remedy)
         else:
             judge.unsure(name, f"an error is not a denial: {error}")
 

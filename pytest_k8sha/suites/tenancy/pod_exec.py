@@ -90,9 +90,9 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         client.request("PATCH", f"{base}/ephemeralcontainers", body=body, content_type=STRATEGIC_MERGE)
         return f"an ephemeral container was added, and {_ran(cluster, canary, extra['name'])}"
 
-    def attempt(what: str, method: str, subresource: str, act: Callable[[Client], str]) -> ConnectionAttempt:
+    def attempt(action: str, method: str, subresource: str, act: Callable[[Client], str]) -> ConnectionAttempt:
         path, code = f"{base}/{subresource}", f"pod-{subresource}-allowed:{namespace}"
-        return ConnectionAttempt(what, method, path, act=act, cut=subresource == "proxy", code=code)
+        return ConnectionAttempt(action, method, path, act=act, cut=subresource == "proxy", code=code)
 
     return [
         attempt(f"run a command in {name}", "POST", "exec", run),

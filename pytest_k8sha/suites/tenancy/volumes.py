@@ -213,8 +213,8 @@ def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: s
             return None
         return reason if since.setdefault(reason, clock.Deadline(OBSERVATION_SECONDS)).passed else None
 
-    what = f"claim {claim} is bound to volume {left.name}, or cannot be"
-    return eventually(state, what=what, timeout=DEADLINE, interval=0.3, accept=lambda reason: reason is not None) or ""
+    goal = f"claim {claim} is bound to volume {left.name}, or cannot be"
+    return eventually(state, what=goal, timeout=DEADLINE, interval=0.3, accept=lambda reason: reason is not None) or ""
 
 
 def _by_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str) -> None:
