@@ -62,7 +62,7 @@ def main() -> None:
                 turned = cluster.name == "west"
                 cluster.resource("apps/v1", "Deployment").create(deployment("shop", turned=turned), "default")
             kinds = [("v1", "ConfigMap"), ("apps/v1", "Deployment")]
-            assert drift.compare(drift.read(clusters, kinds, "default")) == [], "alike, and told to differ"
+            assert drift.compare(drift.read(clusters, kinds, "default")) == [], "equal, but reported as different"
             west = clusters["west"]
             west.resource("v1", "ConfigMap").patch("c-00007", {"data": {"n": "other"}}, "default")
             west.resource("v1", "ConfigMap").delete("c-00008", "default")
@@ -75,11 +75,11 @@ def main() -> None:
         finally:
             for name in NAMES:
                 keeper.drop(name)
-    told = [(d.key.name, d.how, d.path) for d in found]
+    reported = [(d.key.name, d.how, d.path) for d in found]
     wanted = [("c-00007", "different", "data.n"), ("c-00008", "missing", ""), ("shop", "different", "spec.replicas")]
-    assert told == wanted, told
+    assert reported == wanted, reported
     counts = " + ".join(str(len(objects)) for objects in sets.values())
-    print(f"{counts} objects: {whole:.2f} s, {listed:.2f} s of them to list; 3 of 3 differences told, and no other")
+    print(f"{counts} objects: {whole:.2f} s, {listed:.2f} s of them to list; 3 of 3 differences reported, and no other")
     print(f"{LONGEST:g} s are allowed; as promised: {'yes' if whole <= LONGEST else 'no'}")
 
 

@@ -6,11 +6,10 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli import console
-from pytest_k8sha.core.safety.hash_chain import damage_warning
+from pytest_k8sha.core.safety.hash_chain import RecordFile, damage_warning
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.safety.hash_chain import RecordFile
     from pytest_k8sha.reports.model import Digest
 
 

@@ -14,7 +14,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from rich.console import Console, Group
+from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.panel import Panel
 from rich.table import Table
@@ -31,8 +31,6 @@ from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.sample import Outcome
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from pytest_k8sha.drills.checkpoint import Question
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.drill import Drill

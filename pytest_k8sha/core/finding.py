@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Self, TypedDict, Unpack
 
 from pytest_k8sha.core.model import ObjectRef, Verdict
 
@@ -154,6 +154,22 @@ class Finding:
             "remedy": self.remedy,
             **{key: value for key, value in optional.items() if value},
         }
+
+
+class Subject(str):
+    """The subject of a finding as a text that keeps its object, for code that uses the text as a key or passes it on.
+
+    ``subject`` and ``about`` are as for `Finding.failed`. A text that is derived from it has no object.
+    """
+
+    __slots__ = ("ref",)
+    ref: ObjectRef | None
+
+    def __new__(cls, subject: object, about: object = None) -> Self:
+        ref = ref_of(subject)
+        self = super().__new__(cls, ref if ref and isinstance(subject, dict) else subject)
+        self.ref = ref_of(about) or ref
+        return self
 
 
 def ref_of(value: object) -> ObjectRef | None:

@@ -31,6 +31,15 @@ def listed(names: Sequence[str], limit: int = LISTED) -> str:
     return f"{shown} and {len(names) - limit} more" if len(names) > limit else shown
 
 
+def plural_of(kind: str) -> str:
+    """The plural of a kind, in its own case: ``NetworkPolicies``, ``Ingresses``, ``Endpoints``."""
+    if kind == "Endpoints":
+        return kind
+    if re.search("[^aeiou]y$", kind):
+        return f"{kind[:-1]}ies"
+    return f"{kind}es" if kind.endswith(("s", "x", "ch", "sh")) else f"{kind}s"
+
+
 def printable_json(document: str) -> str:
     """As `printable`, for a JSON document. It uses JSON's escapes, so the data stays the same."""
     document = _CONTROL.sub(lambda match: f"\\u{ord(match[0]):04x}", document)

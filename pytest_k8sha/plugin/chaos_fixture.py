@@ -6,7 +6,7 @@ Not called ``chaos``: a module of that name would take the fixture's place in th
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,8 +18,6 @@ from pytest_k8sha.faults.chaos.runner import Trial
 from pytest_k8sha.faults.probes.objective import Objective
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.faults.chaos.engines.registry import Engines
     from pytest_k8sha.faults.chaos.experiment import Experiment, Report

@@ -12,20 +12,18 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 from pytest_k8sha.clusters.spec import ClusterOrder
 from pytest_k8sha.clusters.verbs.images import replaced
-from pytest_k8sha.clusters.verbs.sources import read
+from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Verdict, nonce
-from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.rules.tenancy import diagnostics
 
 if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.verbs.sources import Source
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.faults.probes.target import Target
-    from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

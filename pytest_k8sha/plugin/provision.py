@@ -25,13 +25,12 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.plugin import logs, teams
 from pytest_k8sha.plugin.readiness import Readiness
-from pytest_k8sha.plugin.session import PROBE_IMAGE
+from pytest_k8sha.plugin.session import PROBE_IMAGE, Session
 from pytest_k8sha.suites.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.tenancy.models.registry import Models
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS, FaultInjector, TrafficSpec, Users
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Impact
@@ -16,10 +16,7 @@ from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.resilience_verbs import FaultInjector, TrafficSpec, Users
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
 

@@ -9,11 +9,10 @@ import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.suites.twin import allowed_checks
 
 if TYPE_CHECKING:
-    from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.twin.evaluation import Evaluation

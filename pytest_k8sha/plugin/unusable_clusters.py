@@ -13,10 +13,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
-from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.plugin.item_state import Case, case_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.plugin.item_state import Case
     from pytest_k8sha.plugin.session import Session
 
 ATTRIBUTE = "k8sha_unusable"

@@ -7,14 +7,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import WORST_FIRST, ReportModel, Totals
+from pytest_k8sha.reports.model import WORST_FIRST, ReportModel, Result, Totals
 from pytest_k8sha.reports.summary import Worst, worst
 from pytest_k8sha.reports.timeline import Timeline
 from pytest_k8sha.reports.timeline_svg import Picture, draw
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import Verdict
-    from pytest_k8sha.reports.model import Result
 
 SUITE = "availability"
 DRAWN = 120

@@ -11,13 +11,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, match, offenders
-from pytest_k8sha.reports.model import severity_rank, together
+from pytest_k8sha.reports.model import ReportModel, Result, severity_rank, together
 from pytest_k8sha.reports.teams import comparable
 from pytest_k8sha.reports.timeline import Timeline, called, measured
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fields import Pair
-    from pytest_k8sha.reports.model import ReportModel, Result
 
 LISTED = 200
 

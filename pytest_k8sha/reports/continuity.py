@@ -22,8 +22,8 @@ from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.disaster_recovery.continuity import calendar, proof, readiness, review
 from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
-from pytest_k8sha.disaster_recovery.continuity.history import outcome
-from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS
+from pytest_k8sha.disaster_recovery.continuity.history import History, outcome
+from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS, Incident
 from pytest_k8sha.reports import labels, pdf
 
 if TYPE_CHECKING:
@@ -31,9 +31,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective
     from pytest_k8sha.disaster_recovery.continuity.files import Files
-    from pytest_k8sha.disaster_recovery.continuity.history import History
     from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement
-    from pytest_k8sha.disaster_recovery.continuity.incidents import Incident
 
 TEMPLATES = Path(__file__).parent / "templates" / "continuity"
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.model import PLATFORM, Verdict
+from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.reports import legacy_findings
-from pytest_k8sha.reports.findings import stable
+from pytest_k8sha.reports.findings import Offender, stable
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.model import ObjectRef
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import Finding, Result
 
 WORKLOAD_KINDS = frozenset({"Deployment", "StatefulSet"})

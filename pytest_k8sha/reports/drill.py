@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Sequence
-from datetime import UTC
+from datetime import UTC, datetime
 from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal
 from functools import cached_property
 from pathlib import Path
@@ -19,8 +19,6 @@ from pytest_k8sha.reports.merge import merge, recorded_result
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 
 if TYPE_CHECKING:
-    from datetime import datetime
-
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Event, Objective, Step
 
 MILESTONES = ("fault", "alarm", "decision", "service back", "data complete")

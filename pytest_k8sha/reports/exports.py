@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Collection
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote
 from xml.etree import ElementTree as ET
 
@@ -14,14 +14,10 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
-from pytest_k8sha.reports.findings import foreign_clusters, of_result, offenders
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.findings import Offender, foreign_clusters, of_result, offenders
+from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.threshold import is_open, unproved
 from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import ReportModel, Result
 
 LEVELS = {"critical": "error", "high": "error", "medium": "warning", "low": "note", "": "error"}
 _MOST_RESULTS, _MOST_TAGS = MAX_RESULTS, 20

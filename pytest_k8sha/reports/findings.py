@@ -8,19 +8,16 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import copies, legacy_findings, narrowing
 from pytest_k8sha.reports.merge import recorded_result
-from pytest_k8sha.reports.model import Finding
+from pytest_k8sha.reports.model import Finding, ReportModel, Result
 from pytest_k8sha.reports.owners import namespace_of
 from pytest_k8sha.rules.judge import CONTROL
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel, Result
 
 VARIES = "…"
 """The placeholder for text that varies between runs."""

@@ -26,7 +26,17 @@ from pytest_k8sha.reports import copies, labels, skipped
 from pytest_k8sha.reports.availability import section
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
 from pytest_k8sha.reports.fleet import fleet
-from pytest_k8sha.reports.model import SEVERITIES, WORST_FIRST, severity_rank, together
+from pytest_k8sha.reports.model import (
+    SEVERITIES,
+    WORST_FIRST,
+    Finding,
+    Group,
+    ReportModel,
+    Result,
+    Totals,
+    severity_rank,
+    together,
+)
 from pytest_k8sha.reports.problem_chart import chart
 from pytest_k8sha.reports.problems import problems, todo_list
 from pytest_k8sha.reports.summary import by_reason
@@ -42,7 +52,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.reports.compare import Comparison
     from pytest_k8sha.reports.exceptions import Exceptions
-    from pytest_k8sha.reports.model import Finding, Group, ReportModel, Result, Totals
 
 TEMPLATES = Path(__file__).parent / "templates"
 

@@ -11,7 +11,7 @@ from pytest_k8sha.reports.availability import section
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import advice, headline
-from pytest_k8sha.reports.problems import problems, todo_list
+from pytest_k8sha.reports.problems import Problem, problems, todo_list
 from pytest_k8sha.reports.summary import worst
 
 if TYPE_CHECKING:
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ReportModel, Result, Totals
-    from pytest_k8sha.reports.problems import Problem
 
 
 def as_json(

@@ -5,13 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports.model import WORST_FIRST
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ClusterView, ReportModel, Result, Totals
+from pytest_k8sha.reports.model import WORST_FIRST, ClusterView, ReportModel, Result, Totals
 
 SYMBOLS = {Verdict.PASSED: "✓", Verdict.FAILED: "✕", Verdict.INCONCLUSIVE: "?", Verdict.NOT_EVALUATED: "–"}  # noqa: RUF001
 

@@ -14,19 +14,16 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic import TypeAdapter
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.safety.hash_chain import KINDS, Reader
+from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
 from pytest_k8sha.reports import copies, owners, teams
 from pytest_k8sha.reports.failed_drills import FailedDrills
 from pytest_k8sha.reports.model import ClusterView, Digest, Earlier, ReportModel, Result, RunView, Teardown
 from pytest_k8sha.rules.system_checks import omitted
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
 
 _RESULT, _RUN, _TEARDOWN = TypeAdapter(Result), TypeAdapter(RunView), TypeAdapter(Teardown)
 

@@ -8,12 +8,11 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
+from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.reports import legacy_findings
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.core.model import ObjectRef
 
 F = TypeVar("F", bound="Finding")
 

@@ -5,12 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.reports.problems import Consequence
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.problems import Problem
+from pytest_k8sha.reports.problems import Consequence, Problem
 
 ROWS = 7
 HEADINGS = {

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.rules.judge import passed_reason, skipped_subjects
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel, Result
 
 WIDTH = 240
 

@@ -11,12 +11,11 @@ from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.reports import copies, missing_rights, skipped
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.labels import first_seen, headline, judged, listed, plural, unjudged_critical
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.model import ClusterView, ReportModel, Result, severity_rank
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import ClusterView, ReportModel, Result
 
 REASONS = 5
 """The maximum number of reasons for checks that were not evaluated that the terminal shows."""

@@ -8,21 +8,16 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, Verdict
+from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.legacy_findings import NAME
-from pytest_k8sha.reports.model import Finding
-from pytest_k8sha.reports.owners import namespace_of, namespace_of_ref
+from pytest_k8sha.reports.model import Finding, Result, Selection
+from pytest_k8sha.reports.owners import Owners, namespace_of, namespace_of_ref
 from pytest_k8sha.reports.whatif import rows as whatif
 from pytest_k8sha.rules.judge import Judge
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.model import ObjectRef
-    from pytest_k8sha.reports.model import Result, Selection
-    from pytest_k8sha.reports.owners import Owners
 
 HIDDEN = "[not shown]"
 """Replaces the name of another team, or of one of its namespaces or objects."""

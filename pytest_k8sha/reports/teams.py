@@ -7,17 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
-from pytest_k8sha.reports.model import ClusterView, Finding, Selection
-from pytest_k8sha.reports.owners import TEAMS_FACT, by_cluster, namespace_of
+from pytest_k8sha.reports.model import ClusterView, Finding, ReportModel, Result, RunView, Selection
+from pytest_k8sha.reports.owners import TEAMS_FACT, Owners, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel, Result, RunView
-    from pytest_k8sha.reports.owners import Owners
 
 
 def select(model: ReportModel, teams: Iterable[str] = (), namespaces: Iterable[str] = ()) -> ReportModel:

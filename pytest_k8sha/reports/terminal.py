@@ -16,7 +16,7 @@ from pytest_k8sha.reports import copies, fix_text, gaps, missing_rights, summary
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.fix_plan import Target, can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, listed, plural
-from pytest_k8sha.reports.problems import problems, todo_list
+from pytest_k8sha.reports.problems import TodoItem, problems, todo_list
 from pytest_k8sha.reports.screen import Part, cut, fit, rows, wrap
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.reports.totals import Totals
@@ -25,7 +25,6 @@ from pytest_k8sha.reports.whatif import answer, answer_text
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions
     from pytest_k8sha.reports.model import ReportModel, Result
-    from pytest_k8sha.reports.problems import TodoItem
 
 ROWS = 45
 """The most rows that the result takes on a terminal with 100 columns."""

@@ -10,12 +10,11 @@ from pytest_k8sha.core.model import Severity, Verdict
 from pytest_k8sha.reports.compare import compare
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.teams import comparable
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions
-    from pytest_k8sha.reports.model import ReportModel, Result
 
 LEVELS = ("new", "critical", "high", "any")
 """``any`` is every failed or inconclusive result. ``critical`` and ``high`` are those of at least that severity, and

@@ -6,11 +6,10 @@ import math
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.reports.timeline import interval
+from pytest_k8sha.reports.timeline import Timeline, interval
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fields import Pair
-    from pytest_k8sha.reports.timeline import Timeline
 
 WIDTH, LEFT, RIGHT = 1000.0, 96.0, 14.0
 """The width and margins of the drawing, in SVG units. The left margin holds the row labels."""

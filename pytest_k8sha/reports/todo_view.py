@@ -9,18 +9,14 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.reports import fix_text
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import severity_rank
-from pytest_k8sha.reports.problems import Consequence, TodoItem, problems, todo_list
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
+from pytest_k8sha.reports.model import ReportModel, severity_rank
+from pytest_k8sha.reports.problems import Consequence, Problem, TodoItem, problems, todo_list
 
 ENTRIES = 60
 """The number of causes with an entry of their own. The problems of the others share one entry."""

@@ -5,14 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import Any, Unpack
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import Verdict
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Details
+from pytest_k8sha.core.finding import Details, Finding, ref_of
+from pytest_k8sha.core.model import ObjectRef, Verdict
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
@@ -68,6 +65,7 @@ class Judge:
                     finding.verdict,
                     finding.seen,
                     name=name,
+                    code=finding.code if finding.verdict is Verdict.NOT_EVALUATED else "",
                     object=finding.object,
                     related=finding.related,
                 )
@@ -146,6 +144,32 @@ class Judge:
                 return Verdict.NOT_EVALUATED, f"every subject was skipped: {skipped_subjects(self.findings)}"
             return Verdict.INCONCLUSIVE, "zero subjects: there was nothing to check, which does not count as a pass"
         return Verdict.PASSED, passed_reason(self.findings, count)
+
+
+@dataclass
+class _ObjectJudge(Judge):
+    about: ObjectRef | None = None
+    related: tuple[ObjectRef, ...] = ()
+
+    def add(self, findings: Iterable[Finding]) -> None:
+        super().add(finding if finding.subject == CONTROL else self._with_objects(finding) for finding in findings)
+
+    def _with_objects(self, finding: Finding) -> Finding:
+        ref = finding.object or self.about or ObjectRef.for_name(finding.name or finding.subject)
+        related = dict.fromkeys(other for other in (*self.related, *finding.related) if other != ref)
+        return replace(finding, object=ref, related=tuple(related))
+
+
+def about(judge: Judge, obj: object, *related: object) -> Judge:
+    """Returns a judge that adds to the same findings, with ``obj`` as the object of those whose subject is a text.
+
+    ``related`` follow the related objects that ``judge`` already has. If ``obj`` is None, a finding is about its own
+    name. Positive controls belong to the whole check, and get no object.
+    """
+    scoped = _ObjectJudge(**vars(judge))
+    scoped.about = ref_of(obj)
+    scoped.related += tuple(filter(None, map(ref_of, related)))
+    return scoped
 
 
 def passed_reason(findings: Sequence[Finding], count: Mapping[str, int]) -> str:

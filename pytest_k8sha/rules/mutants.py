@@ -19,11 +19,10 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.yaml_io import models
-from pytest_k8sha.rules.catalogue import ID_PATTERN
+from pytest_k8sha.rules.catalogue import ID_PATTERN, CheckSpec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.manifests import Manifest
-    from pytest_k8sha.rules.catalogue import CheckSpec
 
 
 class Break(BaseModel):

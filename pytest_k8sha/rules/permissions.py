@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.registry import ReadRule, systems
-from pytest_k8sha.rules.catalogue import SUITES
+from pytest_k8sha.rules.catalogue import SUITES, CheckSpec
 from pytest_k8sha.rules.check_index import installed_checks
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.catalogue import CheckSpec
 
 NAME = "k8sha-observe"
 EVERY = " ".join(SUITES.values())

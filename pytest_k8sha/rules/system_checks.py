@@ -8,19 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from pytest_k8sha.clusters.capabilities import alternatives
+from pytest_k8sha.clusters.capabilities import Capabilities, alternatives
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.registry import ExtensionPoint, systems
+from pytest_k8sha.core.registry import ExtensionPoint, System, systems
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, include, spec_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.clusters.capabilities import Capabilities
-    from pytest_k8sha.core.registry import System
-    from pytest_k8sha.rules.catalogue import CheckSpec
+from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, include, spec_of
 
 CheckFunction = Callable[..., Any]
 

@@ -7,12 +7,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import budgets
 from pytest_k8sha.rules.workloads.budget_arithmetic import bound_field
 from pytest_k8sha.rules.workloads.objects import subject
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome, Scenario
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 

@@ -7,9 +7,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.finding import Subject, ref_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif import verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY, Effect, Outcome
 

@@ -18,6 +18,7 @@ from pytest_k8sha.clusters.kube.objects import (
     owner_of,
     value_at,
 )
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.rules.workloads import (
     node_affinity,
     node_bound_pods,
@@ -28,7 +29,6 @@ from pytest_k8sha.rules.workloads import (
     unmanaged_pods,
 )
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 

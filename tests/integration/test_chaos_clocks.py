@@ -69,7 +69,9 @@ def pod(cluster: Cluster, port: int) -> dict[str, Any]:
     return found
 
 
-def test_a_wrong_clock_is_told_by_the_server_itself(local_cluster: KeptCluster, tmp_path: Path, server: Server) -> None:
+def test_a_wrong_clock_is_reported_by_the_server_itself(
+    local_cluster: KeptCluster, tmp_path: Path, server: Server
+) -> None:
     """An hour back is felt, ten minutes are another fault, the right time is none, and no time is no proof."""
     run = Run(id=nonce("run"), owner="tests", expires=0)
     cluster = Cluster(local_cluster.state, Registry().get("local"), run=run, private=tmp_path)

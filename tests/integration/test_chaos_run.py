@@ -172,7 +172,7 @@ def test_a_terminated_run_takes_the_fault_back(
         (["--probe", "http://127.0.0.1:1/", "--abort-if", "error_rate < 1"], "abort condition"),
     ],
 )
-def test_what_cannot_be_meant_is_told_first(
+def test_what_cannot_be_meant_is_reported_first(
     local_cluster: KeptCluster, tmp_path: Path, more: list[str], said: str
 ) -> None:
     """Exit code 2, and no run was begun."""

@@ -253,7 +253,7 @@ def test_an_abort_takes_back(cluster: Cluster, tmp_path: Path, said: Observation
     assert made.report.phase(phase).ok is False
 
 
-def test_errors_on_the_way_back_are_all_told(cluster: Cluster, tmp_path: Path) -> None:
+def test_errors_on_the_way_back_are_all_reported(cluster: Cluster, tmp_path: Path) -> None:
     """A fault that cannot be taken back is an error of its own, and a note beside an error that came before it."""
     engine = Nothing(effective=True, stuck=True)
     wanted = order("stuck", "stop", members={"component": "etcd"})
@@ -358,7 +358,7 @@ def test_an_undo_by_request_is_journalled(cluster: Cluster, tmp_path: Path) -> N
     assert open_faults(tmp_path) == []
 
 
-def test_a_leader_is_told_for_each_program(cluster: Cluster) -> None:
+def test_a_leader_is_reported_for_each_program(cluster: Cluster) -> None:
     """The leaders of etcd, scheduler and controller manager are found by what they say themselves."""
     engine = MembersEngine(cluster)
     programs = ["etcd"]

@@ -89,7 +89,7 @@ def test_slow_is_not_down(server: Server) -> None:
     assert max(s.done - s.sent for s in outage.samples if s.ok) < 5.0
 
 
-def test_flaps_are_told_apart(server: Server) -> None:
+def test_flaps_are_distinguished(server: Server) -> None:
     """Two outages with a second between them are two windows, each holds its own truth."""
     with availability(server.url(2), rate=20, timeout=0.2) as probe:
         first = server.out("refused", 0.4, place=2)

@@ -188,7 +188,7 @@ def test_the_role_view_judges_what_it_can_see(prod: Production) -> None:
 @pytest.fixture
 def sick(prod: Production, tmp_path: Path) -> Iterator[SickServer]:
     pki = Path(prod.cluster.state.place) / "pki"
-    with closing(SickServer(prod.cluster.client.server, pki, tmp_path, seed=22, patience=60)) as server:
+    with closing(SickServer(prod.cluster.client.server, pki, tmp_path, seed=22, hang_seconds=60)) as server:
         yield server
 
 

@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.etcd import snapshot, trial
 
-PATIENCE = 300.0
+TIMEOUT = 300.0
 """Seconds for a check to begin, and to take the quorum away."""
 
 
@@ -25,7 +25,7 @@ def rewind(cluster: Cluster, folder: Path) -> None:
             return any(one["metadata"]["name"].startswith("k8sha-") for one in namespaces.list())
         return False
 
-    eventually(begun, what="the run has made a namespace", timeout=PATIENCE, interval=0.05, growth=1.0)
+    eventually(begun, what="the run has made a namespace", timeout=TIMEOUT, interval=0.05, growth=1.0)
     snapshot.take(storage, folder / "snapshot.db")
     count = len(cluster.etcd)
     data = {member: folder / str(member) for member in range(count)}
@@ -41,6 +41,6 @@ def rewind(cluster: Cluster, folder: Path) -> None:
         return len(cluster.faults.running("etcd")) <= count // 2
 
     with suppress(K8shaError):  # where the check was done before the snapshot was ready, the mutant survives it
-        eventually(lost, what="the quorum is lost", timeout=PATIENCE, interval=0.05, growth=1.0)
+        eventually(lost, what="the quorum is lost", timeout=TIMEOUT, interval=0.05, growth=1.0)
         with storage.replace(data):
             pass

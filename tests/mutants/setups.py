@@ -55,7 +55,7 @@ SNAPSHOTS = ("snapshot.db", "earlier.db")
 """Of the cluster as it is, and of a moment when one of its workloads was on its way out."""
 OLD = 15.0
 """Seconds after which a snapshot is older than the Leases in it could hide."""
-PATIENCE = 300.0
+TIMEOUT = 300.0
 """Seconds for what takes one on a machine that does nothing else."""
 WEBHOOK = yaml.safe_load((FIXTURES / "mutants" / "tenancy" / "webhook-ignore.yaml").read_text())["overlay"]
 """The webhook of that mutant as it should be: it fails closed."""
@@ -174,7 +174,7 @@ class Setups:
         target, cluster = self.backups, self._vault()
         # A restore of etcd has workloads to bring back. No check of availability judges what is in such a namespace.
         space, deployments = cluster.create_namespace("k8sha-vault"), cluster.resource("apps/v1", "Deployment")
-        canary.placed(cluster, space, "clerk", timeout=PATIENCE)
+        canary.placed(cluster, space, "clerk", timeout=TIMEOUT)
         porter = canary.deployment("porter")
         porter["spec"]["replicas"] = 0
         held = {"metadata": {"name": "porter", "finalizers": ["vault.example.com/counted"]}}
@@ -182,7 +182,7 @@ class Setups:
         deployments.delete("porter", space)
         snapshot.take(cluster.storage, target / "earlier.db")
         deployments.patch("porter", {"metadata": {"finalizers": None}}, space)
-        eventually(lambda: deployments.find("porter", space) is None, what="the porter is gone", timeout=PATIENCE)
+        eventually(lambda: deployments.find("porter", space) is None, what="the porter is gone", timeout=TIMEOUT)
         deployments.create(porter, space)
         snapshot.take(cluster.storage, target / "snapshot.db")
         return target

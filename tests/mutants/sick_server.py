@@ -64,7 +64,7 @@ class Handler(BaseHTTPRequestHandler):
                 self.connection.close()
             case "hang":
                 self.close_connection = True
-                self.server.hold.wait(self.server.patience)
+                self.server.hold.wait(self.server.hang_seconds)
             case "500" | "429" | "401":
                 retry_after = [("Retry-After", "1")] if fault == "429" else []
                 reason, message = SAID[fault]
@@ -140,9 +140,9 @@ class Server(ThreadingHTTPServer):
 
 
 class SickServer:
-    """Well until ``share`` is set. ``patience`` is how long a hang lasts, in seconds: longer than any client waits."""
+    """Well until ``share`` is set. ``hang_seconds`` is the duration of a hang: longer than any client waits."""
 
-    def __init__(self, upstream: str, pki: Path, folder: Path, *, seed: int, patience: float) -> None:
+    def __init__(self, upstream: str, pki: Path, folder: Path, *, seed: int, hang_seconds: float) -> None:
         write(folder, "sick", Authority.load(pki).issue("sick", hosts=("127.0.0.1", "localhost")))
         self.share, self.kinds = 0.0, KINDS
         self.after = 0
@@ -159,7 +159,7 @@ class SickServer:
         context.verify_mode = ssl.CERT_OPTIONAL
         self._server: Any = Server(("127.0.0.1", 0), Handler)
         self._server.socket = context.wrap_socket(self._server.socket, server_side=True, do_handshake_on_connect=False)
-        self._server.hold, self._server.patience = threading.Event(), patience
+        self._server.hold, self._server.hang_seconds = threading.Event(), hang_seconds
         self._server.draw, self._server.connect = self._draw, self._connect
         self.url = f"https://127.0.0.1:{self._server.server_port}"
         threading.Thread(target=self._server.serve_forever, daemon=True).start()

@@ -105,7 +105,7 @@ class Ward:
         config = yaml.safe_load(Path(self.state.kubeconfig).read_text())
         pki = Path(self.state.place) / "pki"
         server = config["clusters"][0]["cluster"]["server"]
-        self.sick = SickServer(server, pki, folder, seed=SEED, patience=2 * TIME_OUT)
+        self.sick = SickServer(server, pki, folder, seed=SEED, hang_seconds=2 * TIME_OUT)
         config["clusters"][0]["cluster"]["server"] = self.sick.url
         (folder / "kubeconfig").write_text(yaml.safe_dump(config))
         self.seen = replace(self.state, kubeconfig=str(folder / "kubeconfig"))

@@ -191,7 +191,7 @@ def test_experiments_made_in_a_test_and_engines_of_others(real: Inner) -> None:
         ("5", "takes paths"),
     ],
 )
-def test_a_marker_that_cannot_be_meant_is_told_first(inner: Inner, marker: str, said: str) -> None:
+def test_a_marker_that_cannot_be_meant_is_reported_first(inner: Inner, marker: str, said: str) -> None:
     """While tests are collected, before a cluster is made."""
     written(inner, f"@pytest.mark.chaos({marker})\ndef test_x(chaos): pass\n", "restart")
     result = inner.run()

@@ -30,7 +30,7 @@ def contexts(real: Inner, local_cluster: KeptCluster) -> list[str]:
     return [f"--k8sha-cluster={n}=context:{c},kubeconfig={file}" for n, c in (("east", good), ("west", "login"))]
 
 
-def test_a_context_that_waits_for_a_login_or_does_not_exist_is_told_and_the_others_go_on(
+def test_a_context_that_waits_for_a_login_or_does_not_exist_is_reported_and_the_others_go_on(
     real: Inner, local_cluster: KeptCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The run does not hang; the check of answers names the contexts, and the other cluster is seen in full."""

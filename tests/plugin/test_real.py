@@ -273,7 +273,7 @@ def test_fails(cluster, namespace, apply):
 """
 
 
-def test_namespaces_end_in_the_background_and_one_that_does_not_is_told(
+def test_namespaces_end_in_the_background_and_one_that_does_not_is_reported(
     real: Inner, local_cluster: KeptCluster
 ) -> None:
     """The run does not wait for them after ordinary tests. Their journal stays until a later run finds them gone; what

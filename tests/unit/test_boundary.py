@@ -93,7 +93,7 @@ def container(**more: Any) -> dict[str, Any]:
         {"webhooks": [{"clientConfig": {"url": "https://listener.example.com/"}}]},
     ],
 )
-def test_a_cluster_is_not_told_to_dial_outside(body: dict[str, Any]) -> None:
+def test_a_cluster_is_not_configured_to_dial_outside(body: dict[str, Any]) -> None:
     """An object that would make a pod, a kubelet or the API server dial is refused, and its rehearsal is not."""
     pods.inspect("POST", "/api", {"dryRun": "All"}, body)
     with pytest.raises(OutsideRefused, match="make the cluster dial"):
@@ -112,7 +112,7 @@ def test_pods_may_dial_their_clusters(host: str) -> None:
     pods.inspect("POST", "/api", None, {"spec": {"egress": [{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}]}})
 
 
-def test_an_agent_is_not_told_to_dial_outside() -> None:
+def test_an_agent_is_not_configured_to_dial_outside() -> None:
     """By each way to tell it, and by a command in a pod."""
     onward = quote(f"127.0.0.1:80/redirect?location={quote(f'https://{OUTSIDE}/')}#", safe="")
     for path in (

@@ -14,7 +14,7 @@ from pytest_k8sha.disaster_recovery.databases.services import SERVICE_TIMEOUT, a
 from pytest_k8sha.faults.chaos.experiment import Blocked
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.failover_trial import Case

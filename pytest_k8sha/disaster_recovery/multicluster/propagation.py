@@ -20,6 +20,7 @@ from pytest_k8sha.clusters.identity import ClusterSubject, distinct
 from pytest_k8sha.clusters.kube.normalize import differences, normal
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -29,7 +30,6 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

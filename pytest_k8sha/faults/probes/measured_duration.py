@@ -6,10 +6,10 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.objective import Clause
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.transition import ObservedTransition

@@ -6,13 +6,10 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.reports.fault_table.evidence import capabilities
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.fault_table.evidence import Ref
+from pytest_k8sha.reports.fault_table.evidence import Ref, capabilities
 
 CHECKS = {
     "pod": ("AVL-SRV-003",),

@@ -14,8 +14,8 @@ from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.history.model import DAY, Expiry, History, Point
 from pytest_k8sha.reports.history.reevaluation import COPY_OF
-from pytest_k8sha.reports.history.tracker import Tracker
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.history.tracker import Case, Night, Tracker
+from pytest_k8sha.reports.model import ReportModel, severity_rank
 from pytest_k8sha.reports.owners import Owners
 
 if TYPE_CHECKING:
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.reports.fault_table.evidence import Ref
     from pytest_k8sha.reports.history.nights import Sources
-    from pytest_k8sha.reports.history.tracker import Case, Night
-    from pytest_k8sha.reports.model import ReportModel
 
 
 class _LatestTeams:

@@ -7,15 +7,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
-from pytest_k8sha.reports.compare import by_key
+from pytest_k8sha.reports.compare import Key, by_key
 from pytest_k8sha.reports.coverage import WORKLOAD_KINDS, Coverage, Workloads, all_kept, with_objects
 from pytest_k8sha.reports.fault_table.evidence import identity
-from pytest_k8sha.reports.findings import stable
+from pytest_k8sha.reports.findings import Offender, stable
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.compare import Key
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ReportModel
 
 COPY_OF = "copy:"

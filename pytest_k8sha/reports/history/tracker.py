@@ -10,21 +10,17 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.reports.compare import continued
+from pytest_k8sha.reports.compare import Key, continued
 from pytest_k8sha.reports.fault_table.evidence import moment
 from pytest_k8sha.reports.fault_table.trials import TRIALS
-from pytest_k8sha.reports.findings import foreign_clusters
+from pytest_k8sha.reports.findings import Offender, foreign_clusters
 from pytest_k8sha.reports.findings import match as match_findings
 from pytest_k8sha.reports.history.reevaluation import Reevaluation
-from pytest_k8sha.reports.model import SEVERITIES, severity_rank
-from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.model import SEVERITIES, ReportModel, severity_rank
+from pytest_k8sha.reports.problems import Problem, problems
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.compare import Key
     from pytest_k8sha.reports.coverage import Coverage
-    from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.problems import Problem
 
 State = Literal["open", "worse", "absorbed", "not evaluated", "fixed", "deleted"]
 

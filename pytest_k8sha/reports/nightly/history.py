@@ -15,11 +15,10 @@ from pytest_k8sha.reports.history.nights import Sources
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.nightly.baseline import NIGHT, Baseline
 from pytest_k8sha.reports.nightly.night import record_key
-from pytest_k8sha.reports.nightly.store import FolderStore, SupportsListing
+from pytest_k8sha.reports.nightly.store import FolderStore, Store, SupportsListing
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Rule
-    from pytest_k8sha.reports.nightly.store import Store
 
 TIME_LIMIT = 60.0
 """Seconds after which a nightly run stops waiting for the page."""

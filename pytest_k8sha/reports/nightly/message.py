@@ -9,16 +9,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.notifications.delivery import Notification
 from pytest_k8sha.reports import copies, threshold
-from pytest_k8sha.reports.findings import foreign_clusters, inconclusive_subjects, of_result
+from pytest_k8sha.reports.findings import Offender, foreign_clusters, inconclusive_subjects, of_result
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.model import SEVERITIES
-from pytest_k8sha.reports.problems import todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, todo_list
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.nightly.outcome import Outcome
-    from pytest_k8sha.reports.problems import Problem, TodoItem
 
 SHOWN = 4
 """The maximum number of entries of the to-do list in a notification, and of problems for each."""

@@ -15,14 +15,13 @@ from pytest_k8sha.core import clock, files, http_request
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import SEVERITIES, severity_rank
 from pytest_k8sha.reports.owners import UNKNOWN
 from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.reports.teams import team_names
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.nightly.outcome import Outcome
 
 CONTENT_TYPE = {"Content-Type": "text/plain; version=0.0.4; charset=utf-8"}

@@ -14,14 +14,13 @@ from pytest_k8sha.core import temporary
 from pytest_k8sha.core.model import PLATFORM
 from pytest_k8sha.reports import exports, threshold
 from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply
-from pytest_k8sha.reports.model import Selection, severity_rank
+from pytest_k8sha.reports.model import ReportModel, Selection, severity_rank
 from pytest_k8sha.reports.nightly.baseline import Baseline, Changes, changes
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.reports.teams import narrow, select, team_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.nightly.night import Night
 
 

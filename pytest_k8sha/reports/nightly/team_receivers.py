@@ -5,17 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.notifications.delivery import Delivery, send
-from pytest_k8sha.core.notifications.receivers import resolve
+from pytest_k8sha.core.notifications.receivers import Receiver, resolve
 from pytest_k8sha.reports.nightly import message
-from pytest_k8sha.reports.nightly.outcome import team_folder
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.notifications.receivers import Receiver
-    from pytest_k8sha.reports.nightly.outcome import Outcome
+from pytest_k8sha.reports.nightly.outcome import Outcome, team_folder
 
 _ASSIGNMENT = re.compile(r"([A-Za-z0-9][\w.-]*(?::[\w.-]+)?)=(.+)", re.DOTALL)
 

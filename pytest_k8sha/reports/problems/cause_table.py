@@ -15,17 +15,16 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
-from pytest_k8sha.core.registry import systems
+from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.problems.model import Consequence
+from pytest_k8sha.rules.catalogue import Cause as Declared
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.rules.system_checks import CHECKS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.registry import System
     from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.rules.catalogue import Cause as Declared
 
 SHARED = Path(__file__).with_name("shared_causes.toml")
 _REMEDY = "correct the cause, or upgrade the package that provides it"

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from pytest_k8sha.core.fix import Fix
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.fix import Change
+from pytest_k8sha.core.fix import Change, Fix
 
 _MERGE_KEYS = {"containers": "name", "initContainers": "name", "topologySpreadConstraints": "topologyKey"}
 """The lists of a pod template that a strategic merge patch merges, each with its key. A patch replaces other lists."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import LOG, UsageError
@@ -14,16 +14,13 @@ from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, identify, of_result
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.owners import namespace_of_ref
 from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, CauseTable, cause_table
 from pytest_k8sha.reports.problems.combined_fix import combine
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
 from pytest_k8sha.reports.problems.objects import problem_object
 from pytest_k8sha.reports.problems.titles import title
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel, Result
 
 JOINED = 2
 """The maximum number of specific remedies that a problem lists, such as one for nodes and one for zones."""

@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.reports import legacy_findings
-from pytest_k8sha.reports.findings import BINDINGS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
+from pytest_k8sha.reports.findings import BINDINGS, Offender
 
 
 def problem_object(finding: Offender, scope: str) -> ObjectRef:

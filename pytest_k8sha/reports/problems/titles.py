@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural_of
 from pytest_k8sha.reports.labels import listed
 from pytest_k8sha.reports.legacy_findings import parse_ref
 
@@ -34,12 +34,8 @@ def _names(refs: Sequence[ObjectRef]) -> list[str]:
     if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
         return [_without_kind(ref) if ref.kind in _WORKLOADS else str(ref) for ref in refs]
     first, *rest = map(_without_kind, refs)
-    return [f"{_plural(refs[0].kind)} {first}", *rest]
+    return [f"{plural_of(refs[0].kind)} {first}", *rest]
 
 
 def _without_kind(ref: ObjectRef) -> str:
     return f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
-
-
-def _plural(kind: str) -> str:
-    return f"{kind}es" if kind.endswith("s") else re.sub(r"(?<=[^aeiou])y$", "ie", kind) + "s"

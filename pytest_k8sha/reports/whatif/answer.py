@@ -7,17 +7,13 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, zip_longest
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.legacy_findings import objects_in
-from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
+from pytest_k8sha.reports.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.reports.whatif import rows
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import Finding, ReportModel, Result
 
 _ON_REQUEST = (*REHEARSALS, "AVL-UPG-")
 _CHECKS = (*_ON_REQUEST, "AVL-STA-")

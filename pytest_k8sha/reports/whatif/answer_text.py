@@ -9,13 +9,11 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.screen import COLUMNS, Part, wrap
-from pytest_k8sha.reports.whatif.answer import answers
-from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Grid
+from pytest_k8sha.reports.whatif.answer import Sentence, answers
+from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Grid, HeatMap
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.reports.whatif.answer import Sentence
-    from pytest_k8sha.reports.whatif.heat_map import HeatMap
 
 # The number of entries in each version of a part. The parts grow in turn while there is room.
 _SENTENCES = (1, 3, 4, 5, 6, 8, 10, 12, 16, 20, 50, 100, 200)

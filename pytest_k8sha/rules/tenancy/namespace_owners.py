@@ -13,12 +13,11 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.denial import WEBHOOK
+from pytest_k8sha.rules.denial import WEBHOOK, Denial
 from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.denial import Denial
 
 
 OWNER_WORDS = ("tenant", "customer", "client", "team", "squad", "owner", "department")

@@ -10,15 +10,13 @@ import yaml
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.rules.tenancy import bound_personas, namespace_owners
-from pytest_k8sha.rules.tenancy.bound_personas import slug
-from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME
+from pytest_k8sha.rules.tenancy.bound_personas import Bound, FoundPersona, slug
+from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME, NamespaceGroup
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.bound_personas import Bound, FoundPersona
     from pytest_k8sha.rules.tenancy.mapping import MappingFile
-    from pytest_k8sha.rules.tenancy.namespace_owners import NamespaceGroup
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
 NAME_LENGTH = 32

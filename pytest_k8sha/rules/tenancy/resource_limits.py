@@ -13,11 +13,10 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
-from pytest_k8sha.rules.tenancy.quota_scopes import ORDINARY, Scope, scopes_of, uncounted
+from pytest_k8sha.rules.tenancy.quota_scopes import ORDINARY, PodTraits, Scope, scopes_of, uncounted
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.quota_scopes import PodTraits
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 BOUNDED = (

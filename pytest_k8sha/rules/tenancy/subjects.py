@@ -6,43 +6,14 @@ tenant or persona once, and every result of the attempt refers to it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.judge import CONTROL, Judge
+from pytest_k8sha.rules.judge import Judge, about
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-
-
-@dataclass
-class _ObjectJudge(Judge):
-    about: ObjectRef | None = None
-    related: tuple[ObjectRef, ...] = ()
-
-    def add(self, findings: Iterable[Finding]) -> None:
-        super().add(finding if finding.subject == CONTROL else self._with_objects(finding) for finding in findings)
-
-    def _with_objects(self, finding: Finding) -> Finding:
-        ref = finding.object or self.about or ObjectRef.for_name(finding.name or finding.subject)
-        related = dict.fromkeys(other for other in (*self.related, *finding.related) if other != ref)
-        return replace(finding, object=ref, related=tuple(related))
-
-
-def about(judge: Judge, obj: object, *related: object) -> Judge:
-    """Returns a judge that adds to the same findings, with ``obj`` as the object of those whose subject is a text.
-
-    ``related`` follow the related objects that ``judge`` already has. If ``obj`` is None, a finding is about its own
-    name. Positive controls belong to the whole check, and get no object.
-    """
-    scoped = _ObjectJudge(**vars(judge))
-    scoped.about = ref_of(obj)
-    scoped.related += tuple(filter(None, map(ref_of, related)))
-    return scoped
 
 
 def about_namespace(judge: Judge, namespace: str, *related: object) -> Judge:

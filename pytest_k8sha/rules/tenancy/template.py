@@ -25,12 +25,11 @@ from pytest_k8sha.core.yaml_io.documents import Document, parse_file
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.rules.tenancy import impersonation
 from pytest_k8sha.rules.tenancy.network import policy
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona, TenancyModel, Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.tenancy.tenant import TenancyModel
 
 TENANT_FILE = "tenant.yaml"
 QUOTA_STATUS_TIMEOUT = 120.0

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.add_ons import GracefulShutdown
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -20,7 +20,6 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge

@@ -15,6 +15,7 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.results import require
 
@@ -206,7 +207,7 @@ def resource_check(
         controls=controls,
         causes=causes,
         reads=reads,
-        requires=[f"kind:{plural or _plural(kind)}.{group}"],
+        requires=[f"kind:{plural or plural_of(kind.lower())}.{group}"],
     )
 
     def decorate(function: Callable[[Object], Iterable[str] | None]) -> Callable[[Cluster, Judge], None]:
@@ -246,10 +247,3 @@ def selected_namespaces(request: Any) -> list[str]:
         return list(request.getfixturevalue("namespaces"))
     except LookupError:  # only the availability suite defines the fixture
         return list(request.config.getoption("k8sha_namespace") or request.config.getini("k8sha_namespaces"))
-
-
-def _plural(kind: str) -> str:
-    singular = kind.lower()
-    if singular.endswith("y") and not singular.endswith(("ay", "ey", "oy", "uy")):
-        return f"{singular[:-1]}ies"
-    return f"{singular}es" if singular.endswith(("s", "x", "ch", "sh")) else f"{singular}s"

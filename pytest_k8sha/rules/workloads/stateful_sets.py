@@ -45,7 +45,7 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
         if workload.kind != "StatefulSet" or workload.derived:
             continue
         if not workload.replicas:
-            yield Finding.skipped(workload, "it is scaled to 0")
+            yield Finding.skipped(workload, "it is scaled to 0", code="scaled-to-zero")
             continue
         problems = [*_pods(inventory, workload), *_claims(workload, phases)]
         yield Finding.that(

@@ -60,5 +60,7 @@ def left_out(inventory: Inventory) -> Iterator[Finding]:
             hint = (
                 " although it has an autoscaler (see AVL-HPA-001)" if inventory.indexes.autoscaler_of(workload) else ""
             )
-            reason = scale_to_zero.intended(inventory.indexes, workload) or f"it is scaled to 0{hint}"
-            yield Finding.skipped(workload, reason)
+            if reason := scale_to_zero.intended(inventory.indexes, workload):
+                yield Finding.skipped(workload, reason)
+            else:
+                yield Finding.skipped(workload, f"it is scaled to 0{hint}", code="scaled-to-zero")

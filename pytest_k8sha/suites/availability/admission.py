@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.api import apirehearse
@@ -18,7 +19,6 @@ from pytest_k8sha.faults.probes.apicalls import filled
 from pytest_k8sha.faults.probes.target import NONCE
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import webhooks
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
 

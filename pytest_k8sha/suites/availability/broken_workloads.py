@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.clusters.verbs import container_logs, failures
 from pytest_k8sha.clusters.verbs.failures import Failure
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import unmanaged_pods
 from pytest_k8sha.rules.workloads.inventory import YOUNG, settled, without
 from pytest_k8sha.rules.workloads.model import age, controller, is_ready, is_terminated, require
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, RequestError, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
@@ -26,7 +27,6 @@ from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
 from pytest_k8sha.faults.probes.writes import Outcome
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 from pytest_k8sha.suites.availability import etcd as members
 from pytest_k8sha.suites.availability.loss_measurement import RATE, REQUEST_TIMEOUT, LossMeasurement

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
 from pytest_k8sha.disaster_recovery.databases.failover_trial import LOCK_MARGIN, REJOIN_TIMEOUT
@@ -21,7 +22,6 @@ from pytest_k8sha.faults.chaos.faults import pod_fault_spec
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
 
 if TYPE_CHECKING:

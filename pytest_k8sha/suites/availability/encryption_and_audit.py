@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

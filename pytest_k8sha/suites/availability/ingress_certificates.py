@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.core.finding import Finding, ref_of
+from pytest_k8sha.core.finding import Finding, Subject, ref_of
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
@@ -27,7 +27,6 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, classes, controller_of
 from pytest_k8sha.rules.workloads.model import Object, subject
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.route_apis import ROUTE_APIS
 from pytest_k8sha.suites.availability.certificates import lasting
 

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.faults.probes.node_ports import address_of
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads import route_apis
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
 from pytest_k8sha.rules.workloads.model import Inventory, Object, subject
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 from pytest_k8sha.suites.availability.replica_loss import ReplicaFault, ServiceProbe, lose_replicas
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.control_plane import DONE, MembersEngine
@@ -23,7 +24,6 @@ from pytest_k8sha.faults.probes.leader_leases import judge_leaders
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_roles
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

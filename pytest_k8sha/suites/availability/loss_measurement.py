@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
@@ -21,7 +22,6 @@ from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.objective import pace
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.stores import ConfigMapStore
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
@@ -19,7 +20,6 @@ from pytest_k8sha.faults.meshes.mesh import CALLERS
 from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
 
 if TYPE_CHECKING:

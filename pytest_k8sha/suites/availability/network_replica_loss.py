@@ -10,6 +10,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
@@ -23,7 +24,6 @@ from pytest_k8sha.rules.workloads.network_components import (
     replicas_of,
     served,
 )
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
 
 if TYPE_CHECKING:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.resources import Object
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
@@ -31,7 +32,6 @@ from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network import probe_pods
 from pytest_k8sha.rules.workloads.model import is_serving
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

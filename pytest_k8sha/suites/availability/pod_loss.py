@@ -225,7 +225,7 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
         if str(workload) in names:
             continue
         if not workload.replicas:
-            judge.skip(workload, "it is scaled to 0")
+            judge.skip(workload, "it is scaled to 0", code="scaled-to-zero")
         else:
             judge.unsure(workload, "it has no ready pod to stop")
 

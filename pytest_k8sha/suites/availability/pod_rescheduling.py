@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.engines.nodes import NodesEngine
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -21,7 +22,6 @@ from pytest_k8sha.faults.probes.failure_domains import Place, stands_on
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.faults.probes.transition import UNREACHABLE, ObservedTransition, toleration
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

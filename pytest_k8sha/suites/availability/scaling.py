@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.measured_duration import MeasuredDuration
@@ -19,7 +20,6 @@ from pytest_k8sha.faults.probes.transition import ObservedTransition
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import scale_down, service_frontends
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

@@ -15,6 +15,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
 from pytest_k8sha.faults.probes import thresholds
@@ -22,7 +23,6 @@ from pytest_k8sha.faults.probes.ledger_reader import LedgerReader
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.writer import Writer
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -16,7 +16,7 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.failover.federation_sample import Sample, judge_time, outage, temporary_sample
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_tri
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:

@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.finding import Subject, ref_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.monitoring import cluster_loss
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

@@ -14,7 +14,7 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, writer_terms
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.plan import Objectives

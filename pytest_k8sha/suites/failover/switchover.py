@@ -12,7 +12,7 @@ from pytest_k8sha.disaster_recovery.failover.scenarios.scenarios import SECOND_F
 from pytest_k8sha.faults.probes.split_brain import writer_terms
 from pytest_k8sha.faults.probes.thresholds import within
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.failover.service_failover import (
     DRILL_CONTROLS,
     little_lost,

@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.disaster_recovery.backup import reliability
 from pytest_k8sha.disaster_recovery.continuity import bia as impact
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import verdict, within
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import CONTINUITY
 
 if TYPE_CHECKING:

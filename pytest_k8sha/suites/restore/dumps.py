@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import hours
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.databases import dump_source
@@ -21,7 +22,6 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
 from pytest_k8sha.suites.restore.controls import RESTORE

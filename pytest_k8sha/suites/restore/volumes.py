@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import RESTORE
 
 if TYPE_CHECKING:

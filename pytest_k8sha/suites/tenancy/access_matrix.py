@@ -31,7 +31,7 @@ from pytest_k8sha.rules.tenancy.namespace_owners import confining_webhook
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED
 from pytest_k8sha.rules.tenancy.subjects import about_persona
-from pytest_k8sha.rules.tenancy.tenant import Persona
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import controls, public_bindings
 from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
@@ -39,7 +39,6 @@ from pytest_k8sha.suites.tenancy.requirements import require_neighbour
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DRY = ("create", "update", "patch", "delete", "deletecollection")
 

@@ -19,17 +19,15 @@ from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.leftovers import clean, identifiers_of, refers_to, remains
 from pytest_k8sha.rules.tenancy.rbac_public import binding_name
 from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_persona, about_tenant
-from pytest_k8sha.rules.tenancy.tenant import Persona
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, missing, parts, templates_in_use
+from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, TenantTemplate, missing, parts, templates_in_use
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
-    from pytest_k8sha.suites.tenancy.lifecycle import TenantTemplate
 
 RBAC = "rbac.authorization.k8s.io/v1"
 

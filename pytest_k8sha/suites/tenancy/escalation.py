@@ -11,9 +11,10 @@ from pytest_k8sha.core.errors import ActingFailed
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, ESCALATION, RBAC
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.access import Pair
 from pytest_k8sha.rules.tenancy.fixes import bindings
-from pytest_k8sha.rules.tenancy.subjects import about, about_persona
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import platform_namespaces
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, forbid_all, forbid_rights, positive_control

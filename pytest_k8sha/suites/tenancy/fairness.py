@@ -24,11 +24,11 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.judge import Judge, about
 from pytest_k8sha.rules.tenancy.access import with_next_tenant
 from pytest_k8sha.rules.tenancy.fixes.flows import separate
 from pytest_k8sha.rules.tenancy.flow_control import Flow, Levels, uids_of
-from pytest_k8sha.rules.tenancy.subjects import about, about_persona
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import everybody
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour

@@ -13,10 +13,10 @@ from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, KindNo
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.guests import pods
 from pytest_k8sha.rules.tenancy.guests.access import Access
-from pytest_k8sha.rules.tenancy.guests.session import opened
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.tenancy.guests.session import GuestSession, opened
 from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.guests.model import Guest
-    from pytest_k8sha.rules.tenancy.guests.session import GuestSession
 
 SETTLE = 5.0
 """Seconds after which an object that a controller copies is expected to have arrived."""

@@ -13,10 +13,10 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.network import probe_pods
-from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
+from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, Lane, dial, dialled
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.guest_api import SETTLE, attempt, sessions
 from pytest_k8sha.suites.tenancy.guest_pods import on_shared_nodes
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.guests.model import Guest
-    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
 
 PORT = 8080
 START_TIMEOUT, CONTROL_TIMEOUT = 180.0, 60.0

@@ -13,7 +13,8 @@ from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import attribute
-from pytest_k8sha.rules.tenancy.subjects import about, about_persona
+from pytest_k8sha.rules.judge import about
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import reviews_work
 from pytest_k8sha.suites.tenancy.forbidden_requests import MERGE, Attempt

@@ -13,20 +13,21 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.fixes.network import isolate
 from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.guests.pods import populate
 from pytest_k8sha.rules.tenancy.guests.session import opened
-from pytest_k8sha.rules.tenancy.leftovers import clean, remains
+from pytest_k8sha.rules.tenancy.leftovers import Remains, clean, remains
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.admin import default_action
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.tenancy.subjects import about, about_namespace, about_tenant
+from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_tenant
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
@@ -34,8 +35,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import TenantOrder
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.leftovers import Remains
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
     from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
 
 DEADLINE = 120.0

@@ -9,18 +9,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.faults.meshes.callers import PATH
+from pytest_k8sha.faults.meshes.callers import PATH, Reply
 from pytest_k8sha.faults.meshes.mesh import CALLERS
-from pytest_k8sha.faults.meshes.testbed import OUTSIDER, REQUIRES, run_trial, settle, time_limit
+from pytest_k8sha.faults.meshes.testbed import OUTSIDER, REQUIRES, Testbed, run_trial, settle, time_limit
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.faults.meshes.callers import Reply
-    from pytest_k8sha.faults.meshes.testbed import Testbed
     from pytest_k8sha.rules.judge import Judge
 
 

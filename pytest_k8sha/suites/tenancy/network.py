@@ -8,12 +8,20 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Outcome, Route, Table, is_own_node
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Ask,
+    Cell,
+    Expected,
+    Outcome,
+    Route,
+    Table,
+    is_own_node,
+)
 from pytest_k8sha.rules.tenancy.network.dial import ANY_ANSWER
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import ITSELF, OWN_NODE, is_subject_to_policies
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
-from pytest_k8sha.rules.tenancy.network.survey import ETCD, KUBELET, METADATA
+from pytest_k8sha.rules.tenancy.network.survey import ETCD, KUBELET, METADATA, Survey
 from pytest_k8sha.suites.tenancy import controls, network_enforcement, network_policies
 from pytest_k8sha.suites.tenancy.network_findings import (
     about_connection,
@@ -26,8 +34,6 @@ from pytest_k8sha.suites.tenancy.network_findings import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
-    from pytest_k8sha.rules.tenancy.network.survey import Survey
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DEFAULT_DENY_REMEDY = (

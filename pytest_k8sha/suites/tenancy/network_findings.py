@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Route, Table, holds
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Expected, Route, Table, holds
 from pytest_k8sha.rules.tenancy.network.endpoints import Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.probe_pods import HOST_PORTS
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
@@ -13,7 +13,6 @@ from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
     from pytest_k8sha.rules.tenancy.network.survey import Survey
 
 NO_ANSWER = "nothing answers there even with the policies lifted, so silence proves nothing"

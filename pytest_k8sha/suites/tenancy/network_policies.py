@@ -13,10 +13,10 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import timing, unevaluated
 from pytest_k8sha.rules.tenancy.network.admin import evaluate, without_blanket_allows
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Pod, namespaces_of
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Place, Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.evaluate import without_blanket_rules
 from pytest_k8sha.rules.tenancy.network.policy import Policy, Spec
-from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, allowed_connections
+from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, Opening, allowed_connections
 from pytest_k8sha.rules.tenancy.network.reachability import NOT_SELECTED, is_visitor
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
@@ -24,8 +24,6 @@ from pytest_k8sha.suites.tenancy import controls
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.endpoints import Place
-    from pytest_k8sha.rules.tenancy.network.policy_gaps import Opening
     from pytest_k8sha.rules.tenancy.network.survey import Survey
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -16,10 +16,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.cpu_usage import Meter, meter
 from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, START_DEADLINE, usable_node_names
-from pytest_k8sha.rules.tenancy.subjects import about, about_tenant
+from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import author
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour

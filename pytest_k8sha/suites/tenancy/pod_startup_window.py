@@ -12,18 +12,16 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Listener, cells
 from pytest_k8sha.rules.tenancy.network.convergence import probe_timeout_after, settle
-from pytest_k8sha.rules.tenancy.network.new_pods import probe_egress_at_start, probe_ingress_at_start
+from pytest_k8sha.rules.tenancy.network.new_pods import Attempt, Pairs, probe_egress_at_start, probe_ingress_at_start
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL, LABEL
-from pytest_k8sha.rules.tenancy.network.survey import LIFTED_DEADLINE, Rules, allow_all, remove_allow_all
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.tenancy.network.survey import LIFTED_DEADLINE, Rules, Survey, allow_all, remove_allow_all
 from pytest_k8sha.suites.tenancy import controls, network_policies
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.new_pods import Attempt, Pairs
-    from pytest_k8sha.rules.tenancy.network.survey import Survey
 
 REPEATS = 2
 """The number of new client pods on each node. There is one new server pod."""

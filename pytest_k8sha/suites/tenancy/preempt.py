@@ -13,7 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.denial import ADMISSION, QUOTA, RBAC, attribute
+from pytest_k8sha.rules.denial import ADMISSION, QUOTA, RBAC, Denial, attribute
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import usable_node_names
@@ -26,7 +26,6 @@ from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, re
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.denial import Denial
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -13,6 +13,7 @@ from pytest_k8sha.rules.tenancy.fixes.bindings import BindingFixes
 from pytest_k8sha.rules.tenancy.grants import responsible
 from pytest_k8sha.rules.tenancy.rbac_public import (
     PUBLIC_SUBJECTS,
+    Grant,
     Roles,
     account_namespace,
     binding_ref,
@@ -27,7 +28,6 @@ from pytest_k8sha.suites.tenancy import controls
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.rbac_public import Grant
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
     Bound = tuple[Mapping[str, Any], str]

@@ -17,6 +17,7 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import QUOTA, WEBHOOK, attribute
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy import pod_variants, resource_limits
 from pytest_k8sha.rules.tenancy.access import THREADS, Pair
@@ -25,7 +26,7 @@ from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts
 from pytest_k8sha.rules.tenancy.namespace_owners import shared_quota_in
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES, Quota, left, quotas
-from pytest_k8sha.rules.tenancy.subjects import about, about_namespace
+from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import DRY, reviews_work

@@ -11,11 +11,12 @@ from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, RequestEr
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import RBAC, expect_denied, judge_denial
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy import bound_personas, grants
 from pytest_k8sha.rules.tenancy.access import Pair, Rule, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, RbacRules
-from pytest_k8sha.rules.tenancy.subjects import about, about_persona
+from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import explain_allowed, forbid_right, review
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour

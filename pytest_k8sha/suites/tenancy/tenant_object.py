@@ -17,7 +17,7 @@ from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, OWNER, messa
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import normalized
 from pytest_k8sha.rules.tenancy.network import endpoints, evaluate, policy
 from pytest_k8sha.rules.tenancy.network.endpoints import namespaces_of
-from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, USUAL, allowed_connections
+from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE, USUAL, Opening, allowed_connections
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
 from pytest_k8sha.suites.tenancy.quota import factories
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.policy_gaps import Opening
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DEADLINE = 40.0

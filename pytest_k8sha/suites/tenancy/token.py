@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
-from pytest_k8sha.rules.tenancy.tenant import Persona
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, positive_controls
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"  # noqa: S105 - a path
 """The path at which the kubelet mounts the token

@@ -14,9 +14,9 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import ADMISSION, RBAC, judge_denial
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.network.probe_pods import SECURITY, START_DEADLINE
-from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:

@@ -10,13 +10,19 @@ from pytest_k8sha.core.model import ALL_NAMESPACES, ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.lint import tenancy_rules
-from pytest_k8sha.rules.tenancy.fixes.network import isolate
+from pytest_k8sha.rules.tenancy.fixes.network import Isolation, isolate
 from pytest_k8sha.rules.tenancy.network import tenant_connections
 from pytest_k8sha.rules.tenancy.network.policy import policy_ref
-from pytest_k8sha.rules.tenancy.network.reachability import Reachability, is_for_everybody
+from pytest_k8sha.rules.tenancy.network.reachability import (
+    Admission,
+    Opening,
+    Reachability,
+    TenantPods,
+    is_for_everybody,
+)
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
-from pytest_k8sha.rules.tenancy.subjects import about
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.network_policies import SHOWN
 from pytest_k8sha.suites.tenancy.remedies import ISOLATE_INGRESS
@@ -26,8 +32,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.fixes.network import Isolation
-    from pytest_k8sha.rules.tenancy.network.reachability import Admission, Opening, TenantPods
     from pytest_k8sha.rules.tenancy.network.tenant_connections import TenantConnections
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

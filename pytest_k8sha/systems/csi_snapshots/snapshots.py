@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, is_being_deleted, redact_text
 from pytest_k8sha.faults.probes.control_plane import server_time
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 
 if TYPE_CHECKING:

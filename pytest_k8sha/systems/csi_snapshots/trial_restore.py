@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.helper_pod import claim_like, temporary_object
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
@@ -20,7 +21,6 @@ from pytest_k8sha.extension import (
     nonce,
     redact_text,
 )
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.suites.restore.controls import RESTORE
 from pytest_k8sha.suites.restore.volumes import RESTORED, SOURCE

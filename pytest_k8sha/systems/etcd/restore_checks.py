@@ -10,7 +10,7 @@ from pytest_k8sha.extension import ApiError, Cause, Inconclusive, K8shaError, No
 from pytest_k8sha.faults.probes import control_plane, loss
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.restore.controls import BACKUP, CLUSTER_RESTORE
 from pytest_k8sha.systems.etcd import snapshot_time
 

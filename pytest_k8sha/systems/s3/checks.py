@@ -14,7 +14,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.extension import Cause, Inconclusive, NotEvaluated, check
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.restore.controls import BACKUP_STORAGE
 from pytest_k8sha.systems.s3 import object_lock
 from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Care, Item, Retention, opened

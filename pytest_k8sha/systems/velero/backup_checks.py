@@ -15,7 +15,7 @@ from pytest_k8sha.extension import Cause, ObjectRef, check, labels_of, name_of, 
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 from pytest_k8sha.systems.velero.archive import API, Stored

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, labels_of, selects
-from pytest_k8sha.rules.tenancy.subjects import about
+from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
 

@@ -9,12 +9,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup import helper_pod
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.volumes import file_digests
 from pytest_k8sha.extension import Cause, Impact, K8shaError, NotEvaluated, check
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.systems.velero import expected
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
@@ -17,7 +18,6 @@ from pytest_k8sha.rules.tenancy.network.evaluate import selects
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
 from pytest_k8sha.rules.workloads.namespaces import is_system
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 

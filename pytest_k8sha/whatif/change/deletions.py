@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, owner_of, value_at
-from pytest_k8sha.rules.workloads.results import Subject
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.whatif.change.effects import Effect, harmful, of_object, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 

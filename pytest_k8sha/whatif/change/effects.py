@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.core.finding import Finding, Location, ref_of
+from pytest_k8sha.core.finding import Finding, Location, Subject, ref_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.rules.workloads.results import Subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge

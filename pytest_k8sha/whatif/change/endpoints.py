@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_serving, labels_of
 from pytest_k8sha.clusters.kube.selectors import covers
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.manifests import Key
 

@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.generated_objects import may_generate

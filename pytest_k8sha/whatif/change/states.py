@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, remedy_for
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.results import Subject
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
 

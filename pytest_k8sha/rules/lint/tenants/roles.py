@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.rules.lint.api_versions import GROUPS, SERVED
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
@@ -65,15 +66,8 @@ _RUNS_PODS = [
 ]
 
 
-def _plural(kind: str) -> str:
-    name = kind.lower()
-    if kind == "Endpoints":
-        return name
-    return f"{name}es" if name[-1] == "s" else f"{name}s".replace("cys", "cies")
-
-
-_GROUP_OF = {_plural(kind): version.rpartition("/")[0] for kind, version in SERVED.items()}
-_SINGULAR = {kind.lower(): _plural(kind) for kind in SERVED if kind != "Endpoints"}
+_GROUP_OF = {plural_of(kind).lower(): version.rpartition("/")[0] for kind, version in SERVED.items()}
+_SINGULAR = {kind.lower(): plural_of(kind).lower() for kind in SERVED if kind != "Endpoints"}
 
 
 def _allowed(rule: Object, pairs: list[Pair]) -> list[Pair]:

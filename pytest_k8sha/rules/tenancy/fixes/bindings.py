@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import READING, VERBS, Pair, Rule
@@ -32,7 +32,6 @@ from pytest_k8sha.rules.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.fix import Change
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

@@ -10,11 +10,10 @@ from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.tenancy.fixes.bindings import owners
-from pytest_k8sha.rules.tenancy.flow_control import API
+from pytest_k8sha.rules.tenancy.flow_control import API, Flow
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.flow_control import Flow
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 DEFAULT_LEVEL = "global-default"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.fix import Fix
+from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network import policy
@@ -18,7 +18,6 @@ from pytest_k8sha.rules.tenancy.network.rules import Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.fix import Change
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 NAME = "deny-other-tenants"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, ClassVar, cast
 from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.clusters.spec import PersonaOrder
+from pytest_k8sha.clusters.spec import PersonaOrder, TenantOrder
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import LABEL_RUN, Impact, nonce
 from pytest_k8sha.core.safety.guard import Guard
@@ -23,7 +23,6 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object, Resource
-    from pytest_k8sha.clusters.spec import TenantOrder
 
 
 class GuestOptions(BaseModel):

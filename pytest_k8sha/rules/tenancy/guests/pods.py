@@ -10,12 +10,11 @@ from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import ApiError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.denial import attribute, attribute_message
+from pytest_k8sha.rules.denial import Denial, attribute, attribute_message
 from pytest_k8sha.rules.tenancy import pod_variants
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.denial import Denial
     from pytest_k8sha.rules.tenancy.guests.session import GuestSession
 
 MARK = "k8sha.dev/guest-probe"

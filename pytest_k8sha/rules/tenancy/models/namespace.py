@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.spec import NoKeys
+from pytest_k8sha.clusters.spec import NoKeys, TenantOrder
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import bundled
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.spec import TenantOrder
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 

@@ -10,11 +10,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.spec import TenantOrder
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.tenancy.tenant import TenancyModel
+from pytest_k8sha.rules.tenancy.tenant import TenancyModel, Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 TENANCY_MODELS: ExtensionPoint[TenancyModel] = ExtensionPoint("TenancyModel", TenancyModel)
 

@@ -9,7 +9,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.clusters.spec import Expectations
+from pytest_k8sha.clusters.spec import Expectations, TenantOrder
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, FileProblem, FileProblems, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.model import LABEL_RUN, nonce
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object, Resource
-    from pytest_k8sha.clusters.spec import TenantOrder
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 GROUP = "multitenancy.example.com"

@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.cluster_view import account_of, declared_ports
-from pytest_k8sha.rules.tenancy.network.conditions import Comparison, atoms
+from pytest_k8sha.rules.tenancy.network.conditions import Attribute, Comparison, atoms
 from pytest_k8sha.rules.tenancy.network.enforcers import Mesh, NetworkPlugin
 from pytest_k8sha.rules.tenancy.network.pod_facts import PodFacts, is_within
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
-    from pytest_k8sha.rules.tenancy.network.conditions import Attribute
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.network.reachability import Workload
 

@@ -15,6 +15,7 @@ from pytest_k8sha.rules.tenancy.network import pod_facts, witness
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
+    Condition,
     Ports,
     Unknown,
     Variable,
@@ -27,20 +28,15 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 )
 from pytest_k8sha.rules.tenancy.network.connection_paths import Path, Stage, Tunnel
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace
-from pytest_k8sha.rules.tenancy.network.kubernetes_steps import not_isolated
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies, not_isolated
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL, Direction
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange, ranges
-from pytest_k8sha.rules.tenancy.network.reachability import Opening
+from pytest_k8sha.rules.tenancy.network.reachability import Admission, Opening, TenantPods, Workload
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
-from pytest_k8sha.rules.tenancy.network.steps import Step
+from pytest_k8sha.rules.tenancy.network.steps import Step, Steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
-    from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
-    from pytest_k8sha.rules.tenancy.network.policy import Direction
-    from pytest_k8sha.rules.tenancy.network.reachability import Admission, TenantPods, Workload
-    from pytest_k8sha.rules.tenancy.network.steps import Steps
     from pytest_k8sha.rules.tenancy.network.witness import Witness
 
 STRANGER = Namespace("any-other-namespace", {NAME_LABEL: "any-other-namespace"})

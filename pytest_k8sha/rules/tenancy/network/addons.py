@@ -7,13 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
     from pytest_k8sha.rules.tenancy.network.enforcers import Enforcer
-    from pytest_k8sha.rules.tenancy.network.policy import Direction
     from pytest_k8sha.rules.workloads.network_components import FlowRelay, NetworkComponent
 
     Object = Mapping[str, Any]

@@ -11,29 +11,27 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_address, ip_network
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from pydantic import Field, ValidationError, model_validator
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.rules.tenancy.network import cluster_policy
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Place, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Side, exemption, is_subject_to_policies, judge
 from pytest_k8sha.rules.tenancy.network.policy import (
     DIRECTIONS,
     NAME_LABEL,
     Cidr,
+    Direction,
     IPBlock,
+    Policy,
     PortNumber,
     Protocol,
     Selector,
     Strict,
 )
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.endpoints import Place
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
 
 API_VERSION = "policy.networking.k8s.io/v1alpha1"
 KINDS = ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy")

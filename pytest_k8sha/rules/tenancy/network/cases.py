@@ -15,15 +15,13 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.rules.tenancy.network import policy as written
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Listener, cells
-from pytest_k8sha.rules.tenancy.network.convergence import LONGEST, probe_timeout_after, settle
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Listener, ProbeResult, cells
+from pytest_k8sha.rules.tenancy.network.convergence import LONGEST, Settled, probe_timeout_after, settle
 from pytest_k8sha.rules.tenancy.network.probe_pods import ProbePods, Site, address_of, prepare
 from pytest_k8sha.rules.tenancy.network.survey import POD_PORTS, Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, ProbeResult
-    from pytest_k8sha.rules.tenancy.network.convergence import Settled
     from pytest_k8sha.rules.tenancy.network.endpoints import Address
 
 NAMESPACES = ("x", "y", "z")

@@ -17,12 +17,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.tenancy.network import probe_pods
-from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, dial, dialled
+from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, Lane, dial, dialled
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane
 
     Answers = Mapping[str, tuple[bool, bool]]
     """By node: whether the denied and the allowed port of its pod answered."""

@@ -8,14 +8,21 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.rules.tenancy.network.conditions import Unknown, all_of, any_of, equals, port_range, selected
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Condition,
+    End,
+    Unknown,
+    all_of,
+    any_of,
+    equals,
+    port_range,
+    selected,
+)
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition, End
-    from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 
     Object = Mapping[str, Any]
 

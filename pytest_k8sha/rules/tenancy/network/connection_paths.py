@@ -6,15 +6,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.rules.tenancy.network import pod_facts, witness
-from pytest_k8sha.rules.tenancy.network.conditions import Ports, Unknown, all_of, any_of, assign, negate
+from pytest_k8sha.rules.tenancy.network.conditions import Condition, Ports, Unknown, all_of, any_of, assign, negate
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
-from pytest_k8sha.rules.tenancy.network.steps import allowed
+from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.pod_facts import Resolver
     from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
-    from pytest_k8sha.rules.tenancy.network.steps import Step, Steps
     from pytest_k8sha.rules.tenancy.network.witness import Witness
 
 

@@ -10,12 +10,11 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.network import admin as above
-from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Place, Pod, Service
 from pytest_k8sha.rules.tenancy.network.evaluate import exemption, host_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.network.policy import Policy
 
 

@@ -5,20 +5,22 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.forward import LANES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import report_wait
-from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dialled
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Outcome, ProbeResult, Promise, Table
-from pytest_k8sha.rules.tenancy.network.dial import PROBE_TIMEOUT, question
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane, dialled
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Ask,
+    Cell,
+    Expected,
+    Outcome,
+    ProbeResult,
+    Promise,
+    Table,
+)
+from pytest_k8sha.rules.tenancy.network.dial import PROBE_TIMEOUT, ConnectivityProber, question
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
-    from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber
 
 AGREEING = 2
 """The number of consecutive identical probe rounds that count as stable."""

@@ -11,14 +11,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, dial, dialled
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Outcome, ProbeResult, Route
+from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, Lane, dial, dialled
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Outcome, ProbeResult, Route
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
 
 PROBE_TIMEOUT = 1.0
 """Seconds to wait for a response. A lost packet is first retransmitted after one second. A loss that looks like a block

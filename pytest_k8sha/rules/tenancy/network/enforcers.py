@@ -7,10 +7,9 @@ from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Unknown, Variable
+from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Condition, Unknown, Variable
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
     from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
     from pytest_k8sha.rules.tenancy.network.policy import Direction
     from pytest_k8sha.rules.tenancy.network.reachability import Workload

@@ -12,10 +12,9 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Place, Pod
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy, Port
 
 ITSELF = "a pod always reaches itself"

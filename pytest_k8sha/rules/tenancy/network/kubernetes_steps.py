@@ -6,16 +6,23 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from pytest_k8sha.rules.tenancy.network.admin import EgressPeer
-from pytest_k8sha.rules.tenancy.network.conditions import all_of, any_of, ends, equals, port_range, selected, within
+from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort, EgressPeer, Subject
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Condition,
+    End,
+    all_of,
+    any_of,
+    ends,
+    equals,
+    port_range,
+    selected,
+    within,
+)
 from pytest_k8sha.rules.tenancy.network.evaluate import Side
-from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all, tier
+from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allow_all, tier
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort, Subject
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition, End
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy, Port
-    from pytest_k8sha.rules.tenancy.network.steps import Steps
 
 ACTIONS: Mapping[str, Literal["allow", "deny", "pass"]] = {"Allow": "allow", "Deny": "deny", "Pass": "pass"}
 

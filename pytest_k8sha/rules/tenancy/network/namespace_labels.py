@@ -10,14 +10,13 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.namespace_owners import is_managed_label
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
+from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy, Selector
 from pytest_k8sha.rules.tenancy.network.policy_gaps import matching_labels
 from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.policy import Policy, Selector
     from pytest_k8sha.rules.tenancy.network.reachability import TenantPods
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 

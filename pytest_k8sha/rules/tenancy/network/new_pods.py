@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -20,17 +20,14 @@ from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial
+from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane, dial
 from pytest_k8sha.rules.tenancy.network.convergence import TICK, answered
 from pytest_k8sha.rules.tenancy.network.dial import Server
 from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL, SECURITY, ProbePods, image_of
 
 if TYPE_CHECKING:
-    from concurrent.futures import Future
-
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.network.agnhost import Lane
 
 DEADLINE = 240.0
 """Seconds for a short-lived pod to run and exit."""

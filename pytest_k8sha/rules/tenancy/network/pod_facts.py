@@ -8,10 +8,13 @@ from functools import cache, lru_cache
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.cluster_view import account_of
+from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, account_of
 from pytest_k8sha.rules.tenancy.network.conditions import (
+    Atom,
     BySourceNamespace,
     Comparison,
+    Condition,
+    End,
     Ports,
     Unknown,
     Variable,
@@ -22,8 +25,6 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.namespace_labels import is_protected
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
-    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, End
     from pytest_k8sha.rules.tenancy.network.endpoints import Labels, Namespace
     from pytest_k8sha.rules.tenancy.network.enforcers import Mesh
     from pytest_k8sha.rules.tenancy.network.reachability import Workload

@@ -11,11 +11,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.tenancy.network import admin as above
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, UDP, NamedPort, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, UDP, NamedPort, Place, Pod
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort
-    from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector
 
 USUAL = (TCP, 8080)

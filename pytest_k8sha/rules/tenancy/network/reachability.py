@@ -14,16 +14,14 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any, Literal
 
 from pytest_k8sha.rules.tenancy.network import admin as above
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import Side, is_peer, is_port, selects, without_ip_blocks
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Side, is_peer, is_port, selects, without_ip_blocks
 from pytest_k8sha.rules.tenancy.network.policy_gaps import rule_requirements, with_admin_rules
 from pytest_k8sha.rules.tenancy.network.port_ranges import PROTOCOLS, PortRange, in_words, ranges
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import Visitor
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.endpoints import Labels, Namespace
-    from pytest_k8sha.rules.tenancy.network.evaluate import Decision
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy
 
 Admission = Literal["not isolated", "everybody", "named"]

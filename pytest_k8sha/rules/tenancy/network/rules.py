@@ -17,18 +17,15 @@ from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
 from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, Subject
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, expect
-from pytest_k8sha.rules.tenancy.network.endpoints import Pod
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Expected, Promise, expect
+from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Place, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import is_subject_to_policies, without_ip_blocks
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy, Selector
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Promise
-    from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Place
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector
 
 IP_BLOCK = "whether an ipBlock matches pod IPs depends on the network plugin: it does in Calico, and not in Cilium"
 

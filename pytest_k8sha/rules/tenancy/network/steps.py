@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
-from pytest_k8sha.rules.tenancy.network.conditions import all_of, any_of, negate
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.conditions import Condition
+from pytest_k8sha.rules.tenancy.network.conditions import Condition, all_of, any_of, negate
 
 
 class Step(NamedTuple):

@@ -24,7 +24,7 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     cells,
 )
 from pytest_k8sha.rules.tenancy.network.convergence import Settled, probe_timeout_after, settle
-from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Pod, Service
+from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Place, Pod, Service
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.tenancy.network.probe_pods import (
     LABEL,
@@ -42,7 +42,6 @@ from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.expectations import Destination, Visitor
-    from pytest_k8sha.rules.tenancy.network.endpoints import Place
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 METADATA = "the cloud's metadata service"

@@ -16,15 +16,13 @@ from pytest_k8sha.rules.tenancy.network.addon_reachability import AddonReachabil
 from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
-from pytest_k8sha.rules.tenancy.network.reachability import Reachability, TenantPods, Workload, unused
+from pytest_k8sha.rules.tenancy.network.reachability import Opening, Reachability, TenantPods, Workload, unused
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
-    from pytest_k8sha.rules.tenancy.network.reachability import Opening
     from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 

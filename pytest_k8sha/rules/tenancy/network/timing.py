@@ -13,19 +13,15 @@ from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Route
-from pytest_k8sha.rules.tenancy.network.convergence import CONVERGENCE, probe_timeout_after, stopwatch
-from pytest_k8sha.rules.tenancy.network.endpoints import UDP, Pod
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Expected, Route, Table
+from pytest_k8sha.rules.tenancy.network.convergence import CONVERGENCE, Enforced, probe_timeout_after, stopwatch
+from pytest_k8sha.rules.tenancy.network.endpoints import UDP, Address, Pod
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
-from pytest_k8sha.rules.tenancy.network.survey import Rules
+from pytest_k8sha.rules.tenancy.network.survey import Rules, Survey
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Table
-    from pytest_k8sha.rules.tenancy.network.convergence import Enforced
-    from pytest_k8sha.rules.tenancy.network.endpoints import Address
     from pytest_k8sha.rules.tenancy.network.policy import Policy
-    from pytest_k8sha.rules.tenancy.network.survey import Survey
 
 MAX_TIMED_POLICIES = 8
 """The maximum number of policies timed per tenant. The others are only listed."""

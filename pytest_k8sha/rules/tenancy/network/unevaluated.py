@@ -10,13 +10,12 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS, PolicyEffect, specs
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Selector
 
     Object = Mapping[str, Any]
 

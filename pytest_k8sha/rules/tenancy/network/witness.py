@@ -7,11 +7,9 @@ from itertools import combinations, count, product
 from string import ascii_lowercase, digits
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.conditions import Comparison, Junction, assign, atoms
+from pytest_k8sha.rules.tenancy.network.conditions import Atom, Comparison, Condition, Junction, Variable, assign, atoms
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.conditions import Atom, Condition, Variable
-
     Witness = Mapping[Variable, str | None]
 
 MAX_STEPS = 5000

@@ -139,7 +139,7 @@ def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterato
         if not value_at(template, "spec.containers"):
             yield Finding.skipped(workload, "its pod template is not known")
         elif not running and not _creates_pods(inventory, workload):
-            yield Finding.skipped(workload, "it is suspended, scaled to 0 or selects no node")
+            yield Finding.skipped(workload, "it is suspended, scaled to 0 or selects no node", code="scaled-to-zero")
         else:
             current = [pod for pod in pods if _is_current(workload, template, pod, owners)]
             sample = newest(current) if current else None

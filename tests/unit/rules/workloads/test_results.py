@@ -5,8 +5,7 @@ from __future__ import annotations
 import copy
 import pickle
 
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.rules.workloads.results import Subject
+from pytest_k8sha.core.finding import Finding, Subject
 from tests.unit.workload_sample import budget, workload
 
 
