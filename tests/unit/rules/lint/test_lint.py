@@ -21,6 +21,7 @@ from pytest_k8sha.rules.lint.linter import Result, lint
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+from tests.canaries import set_ups
 
 RULES = [rule for rule in reference.rules() if "LNT-001" <= rule.id <= "LNT-004"]
 
@@ -139,9 +140,14 @@ def test_no_value_in_any_field_is_too_much(path: tuple[Any, ...], value: Any) ->
 
 
 def test_every_rule_has_its_case() -> None:
-    """A rule that no manifest is known to break would prove nothing. The manual names each."""
+    """A rule that no manifest is known to break would prove nothing. A check without a case needs a mutant on which the
+    linter reports it."""
     judged = {spec.id for spec in bundled_checks().values() if spec.on_manifests}
-    assert {*CASES} == judged | {rule.id for rule in RULES}
+    assert {*CASES} - judged == {rule.id for rule in RULES}
+    for check in judged - {*CASES}:
+        texts = ["\n---\n".join(map(json.dumps, objects)) for objects, checks in set_ups().values() if check in checks]
+        results = (lint(files.Texts([files.Text("mutant.yaml", text)])) for text in texts)
+        assert check in {finding.rule.id for result in results for finding in result.findings}
     manual = (SUITES.parent / "docs" / "lint.md").read_text()
     assert [rule for rule in CASES if rule not in manual] == []
 
