@@ -41,7 +41,7 @@ HALF = """
 import signal, sys
 from pathlib import Path
 from tests.integration.test_restore_etcd import opened
-from pytest_k8sha.disaster_recovery.backup.etcd import trial
+from pytest_k8sha.systems.etcd import trial
 cluster, run = opened()
 data = cluster.storage.scratch / "half"
 trial.restore(cluster.storage.tools, Path(sys.argv[1]), data, membership=cluster.storage.membership(0))
@@ -54,7 +54,7 @@ ALONE = """
 import signal, sys
 from pathlib import Path
 from tests.integration.test_restore_etcd import opened
-from pytest_k8sha.disaster_recovery.backup.etcd import trial
+from pytest_k8sha.systems.etcd import trial
 from pytest_k8sha.core.safety.journal import Journal
 folder = Path(sys.argv[1])
 cluster, _ = opened()
