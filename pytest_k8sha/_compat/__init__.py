@@ -6,11 +6,13 @@ Only `pytest_k8sha` itself imports this package, to call `install`. The names in
 
 from __future__ import annotations
 
+import json
 import sys
 from collections.abc import Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
+from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
 
@@ -22,6 +24,9 @@ if TYPE_CHECKING:
     from types import CodeType
 
 PACKAGE = "pytest_k8sha."
+
+IMPORTED_NAMES = json.loads(Path(__file__).with_name("imported_names.json").read_bytes())
+"""Like `NAMES`, for what a module of an earlier release only imported from another one, and no longer does."""
 
 _PARENTS = {old[:dot] for old in MODULES for dot, letter in enumerate(old) if letter == "."}
 """The packages that contain an earlier name. Some of them no longer exist."""
@@ -161,8 +166,8 @@ def _systems() -> ModuleType:
 def _add_earlier_names(module: ModuleType, name: str) -> None:
     if name.startswith("systems."):
         _systems().add_earlier_names(module, name)
-    if name in NAMES:
-        _add_names(module, NAMES[name])
+    if names := IMPORTED_NAMES.get(name, {}) | NAMES.get(name, {}):
+        _add_names(module, names)
 
 
 def _add_names(module: ModuleType, names: dict[str, str]) -> None:
@@ -171,7 +176,8 @@ def _add_names(module: ModuleType, names: dict[str, str]) -> None:
     def resolve(name: str) -> object:
         if name in names:
             other, _, attribute = names[name].rpartition(":")
-            return getattr(import_module(PACKAGE + other) if other else module, attribute)
+            source = import_module(PACKAGE + other) if other else module
+            return getattr(source, attribute) if attribute else source
         if own:
             return own(name)
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha._compat import MODULES, PACKAGE, PREFIXES, current_name
+from pytest_k8sha._compat import IMPORTED_NAMES, MODULES, PACKAGE, PREFIXES, current_name
 from pytest_k8sha._compat.names import NAMES
 from pytest_k8sha.core import processes
 from tests.unit.compat.test_surface import holds, missing
@@ -86,3 +86,12 @@ def test_earlier_names_work_in_a_new_process(tmp_path, rewritten):
         code = "import pytest_k8sha, pytest; raise SystemExit(pytest.main(['test_program.py', '-p', 'no:k8sha']))"
     done = processes.run([sys.executable, "-c", code], cwd=tmp_path, timeout=120.0, check=False)
     assert done.code == 0, done.stdout + done.stderr
+
+
+def test_a_name_that_a_module_only_imported_can_still_be_imported_from_it() -> None:
+    from pytest_k8sha.plugin.progress import DISPLAY_DELAY
+    from pytest_k8sha.plugin.waits import PATIENCE
+
+    assert PATIENCE == DISPLAY_DELAY
+    for module, names in IMPORTED_NAMES.items():
+        assert [name for name in names if not hasattr(import_module(f"pytest_k8sha.{module}"), name)] == []
