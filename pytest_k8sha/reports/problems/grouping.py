@@ -145,8 +145,8 @@ def _classified(model: ReportModel) -> Iterator[tuple[ObjectRef, Cause, _Member]
 
 
 def _table_for(result: Result) -> CauseTable:
-    """The causes of a user's own check are in its record."""
-    if not result.causes:
+    """The causes of a user's own check are in its record. So are those of a bundled check in a copied suite."""
+    if not result.causes or result.check in cause_table().rows:
         return cause_table()
     table = CauseTable(dict(cause_table().causes))
     try:

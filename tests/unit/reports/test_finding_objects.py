@@ -29,6 +29,7 @@ from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.reports.teams import select
 from pytest_k8sha.rules import workloads
 from pytest_k8sha.rules.catalogue import Cause, spec_of
+from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.rules.workloads import budgets, inventory
@@ -129,6 +130,13 @@ def test_the_causes_of_a_users_check_come_from_its_record(title, cause):
     model.results[0].check = "APP-CUP-001"
     [problem] = problems(model)
     assert problem.cause == cause
+
+
+def test_a_bundled_check_in_a_copied_suite_keeps_its_causes():
+    causes = bundled_checks()["AVL-PDB-001"].as_dict()["causes"]
+    model = report_of(Finding.failed(API, "", code="missing-budget"), causes=causes)
+    model.results[0].check = "AVL-PDB-001"
+    assert [problem.cause for problem in problems(model)] == ["no-disruption-budget"]
 
 
 def test_json_and_sarif_have_the_objects_and_the_location():
