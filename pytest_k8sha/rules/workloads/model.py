@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from functools import cached_property, wraps
 from typing import Any, TypeVar
@@ -12,6 +11,7 @@ from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_z
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.state import OBSERVED
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, role_of
 
@@ -22,9 +22,6 @@ __all__ = [
 ]  # fmt: skip
 
 T = TypeVar("T")
-
-OBSERVED = re.compile("metrics|prometheus|monitoring|health|probe")
-"""Matches the names of metrics and health ports. Requests to them may fail while a pod is replaced."""
 
 HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"

@@ -1,0 +1,84 @@
+"""Whether the pods of a workload keep data of their own, which another replica would lack or corrupt."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.workloads.objects import Object
+    from pytest_k8sha.rules.workloads.workload import Workload
+
+DATA_PORTS = frozenset(
+    {1433, 1521, 1883, 2181, 2379, 3306, 4222, 5432, 5672, 5984, 6379, 7687, 8086, 8123, 9042, 9092, 9200, 11211, 27017}
+)
+"""The usual ports of databases, caches and message brokers."""
+
+OBSERVED = re.compile("metrics|prometheus|monitoring|health|probe")
+"""Matches the names of metrics and health ports. Requests to them may fail while a pod is replaced."""
+
+_DATABASE = re.compile(
+    r"\b(postgres(ql)?|postgis|pgvector|spilo|timescaledb|mysql|mariadb|percona|mssql|mongo(db)?|redis|valkey|keydb"
+    r"|dragonfly|memcached|rabbitmq|kafka|redpanda|nats|activemq|mosquitto|etcd|zookeeper|elasticsearch|opensearch|solr"
+    r"|cassandra|scylla|clickhouse|cockroach|couchdb|influxdb|neo4j|qdrant|minio)\b"
+)
+_PROXY = re.compile("proxy|bouncer|pgpool|pgcat|router|maxscale|mongos|envoy|nginx|traefik")
+_TOOL = re.compile(r"\b(exporter|operator|ui|dashboards?|console|client|backup)\b")
+_DATA_PATH = re.compile(r"^/var/lib/|^/bitnami/|\b(data|db|database|storage|uploads?|sessions?)\b")
+_SCRATCH_PATH = re.compile(r"\b(te?mp|caches?|scratch|run|logs?|etc|conf(ig)?|certs?|shm|plugins|sockets?)\b")
+
+
+def program_of(container: Object) -> str:
+    """The last part of the image's repository, which mirrors keep."""
+    return str(container.get("image")).partition("@")[0].rpartition("/")[2].partition(":")[0]
+
+
+def is_database(workload: Workload) -> bool:
+    """Whether the workload is a database, cache or message broker. A proxy in front of one is not, and neither is an
+    application with a cache as its sidecar."""
+    persistent = any(_claims(workload))
+    for container in workload.containers if persistent else workload.default_containers:
+        program = program_of(container)
+        if _PROXY.search(program) or _TOOL.search(program):
+            continue
+        ports = [
+            p.get("containerPort") for p in container.get("ports") or [] if not OBSERVED.search(str(p.get("name")))
+        ]
+        if not _DATABASE.search(program):
+            is_server = bool(ports) and ports[0] in DATA_PORTS
+        elif ports:
+            is_server = persistent or not DATA_PORTS.isdisjoint(ports)
+        else:  # the image of a server also runs its clients
+            is_server = persistent or not container.get("command")
+        if is_server:
+            return True
+    return False
+
+
+def data_volumes(workload: Workload) -> list[str]:
+    """Describes the volumes to which the pods may write data. Temporary files, caches and configuration are no data."""
+    volumes = {volume.get("name"): volume for volume in workload.pod.get("volumes") or []}
+    local = [
+        f"{source} {mount['name']}"
+        for container in workload.default_containers
+        if not _PROXY.search(program_of(container))
+        for mount in container.get("volumeMounts") or []
+        for source in ("emptyDir", "hostPath", "ephemeral")
+        if source in volumes.get(mount.get("name"), {}) and not mount.get("readOnly")
+        if _DATA_PATH.search(path := f"{mount.get('mountPath')} {mount['name']}") and not _SCRATCH_PATH.search(path)
+    ]
+    return list(dict.fromkeys([*_claims(workload), *local]))
+
+
+def may_keep_data(workload: Workload) -> bool:
+    """Whether the workload is a database, or has a volume for data."""
+    return is_database(workload) or bool(data_volumes(workload))
+
+
+def _claims(workload: Workload) -> Iterator[str]:
+    for template in workload.spec.get("volumeClaimTemplates") or []:
+        yield f"claim template {(template.get('metadata') or {}).get('name')}"
+    for volume in workload.pod.get("volumes") or []:
+        if (claim := volume.get("persistentVolumeClaim")) and not claim.get("readOnly"):
+            yield f"claim {claim.get('claimName')}"
