@@ -156,8 +156,8 @@ class AddOn:
     """
 
     namespaces: Sequence[str] | Lazy = ()
-    """Its usual namespaces, in which ``*`` matches any text. ``k8sha tenants find`` assigns them to the platform,
-    unless a label names a tenant. Unlike `System.namespaces`, they are not excluded from faults and workload checks."""
+    """Its usual namespaces, in which ``*`` matches any text. They belong to the team ``platform`` and to no tenant,
+    unless a label names an owner. Unlike `System.namespaces`, they are not excluded from faults and workload checks."""
     managed_namespaces: Sequence[str] | Lazy = ()
     """The namespaces that a cloud provider or distribution manages: names, or prefixes followed by ``*``."""
     template_hash_labels: Sequence[str] | Lazy = ()

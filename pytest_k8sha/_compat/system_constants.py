@@ -20,7 +20,7 @@ from pytest_k8sha.systems.postgres.database import PostgresPlug
 from pytest_k8sha.systems.velero import RESTORE_LABELS
 from pytest_k8sha.systems.zalando_postgres.postgres_families import POSTGRES_FAMILIES as ZALANDO
 
-ADD_ONS = re.compile("|".join((*COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES)).replace("*", ".*"))
+ADD_ONS = re.compile("|".join(("default", *COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES)).replace("*", ".*"))
 CONTROLLER_LABELS = custom_kinds.controller_labels()
 DRAINS = container_shutdown.drain_commands()
 EVERYBODY = SELF_REVIEWS.union(*(distribution.self_reviews for distribution in PUBLIC_BINDINGS))

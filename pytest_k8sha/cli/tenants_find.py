@@ -31,7 +31,7 @@ def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path
     """Propose a tenant mapping file for a cluster, for you to review, correct and keep.
 
     Namespaces are grouped by the owners that Capsule, HNC and Rancher record, by a label such as team, and by the users
-    and groups that are bound in them; comments give the reasons. Only Namespaces and RoleBindings are read. With
+    and groups that are bound in them; comments give the reasons. It only reads the cluster. With
     `--mapping`, the exit code is 1 when the file omits a namespace or lists one that does not exist, else 0.
     """
     from pytest_k8sha.rules.tenancy import mapping as mapping_files

@@ -262,7 +262,7 @@ def _proposed(session: Session, cluster: Cluster) -> dict[str, Any]:
     from pytest_k8sha.rules.tenancy import unmapped
 
     try:
-        orders, note = unmapped.proposed(cluster)
+        orders, note = unmapped.proposed(cluster, session.readiness(cluster.name).teams.get("platform"))
         prepared = [order.model_dump(mode="json") for order in session.models.prepare(orders)]
     except K8shaError as error:
         problem = f"no tenants were found on cluster {cluster.name}: {error}"

@@ -34,14 +34,15 @@ _API_VERSIONS = {
 
 
 def discover(session: Session, cluster: Cluster, orders: Sequence[TenantOrder], ready: Readiness) -> None:
-    """Adds the team of each namespace to the facts of a cluster. It lists the namespaces, and never raises."""
+    """Adds the team of each namespace to the facts of a cluster. It only reads, and never raises."""
     from pytest_k8sha.reports.owners import PROBLEM_FACT, TEAMS_FACT
-    from pytest_k8sha.rules.tenancy import team_labels, unmapped
+    from pytest_k8sha.rules.tenancy import platform_evidence, team_labels, unmapped
 
     tenants = {name: tenant["name"] for tenant in ready.tenants for name in tenant["namespaces"] or [tenant["name"]]}
     try:
-        namespaces = cluster.snapshot.current("v1", "Namespace")
-        teams = team_labels.assign(namespaces, tenants, session.options.team_labels, unmapped.platform_matcher(orders))
+        namespaces, keys = cluster.snapshot.current("v1", "Namespace"), session.options.team_labels
+        platform = platform_evidence.platform_of(cluster, keys)
+        teams = team_labels.assign(namespaces, tenants, keys, unmapped.platform_matcher(orders), platform)
     except K8shaError as error:
         ready.facts[PROBLEM_FACT] = str(error)
         teams = team_labels.assign([], tenants, session.options.team_labels)

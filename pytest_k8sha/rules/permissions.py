@@ -10,7 +10,7 @@ from pytest_k8sha.core.registry import ReadRule, systems
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec
 from pytest_k8sha.rules.check_index import installed_checks
 
-NAME = "k8sha-observe"
+NAME, FIRST_LOOK = "k8sha-observe", "k8sha-first-look"
 EVERY = " ".join(SUITES.values())
 READING = ("get", "list", "watch")
 
@@ -23,6 +23,7 @@ def of_group(names: str, group: str = "") -> tuple[str, ...]:
 EVERY_RUN = (
     *of_group("configmaps events limitranges namespaces nodes persistentvolumeclaims pods resourcequotas services"),
     *of_group("clusterrolebindings clusterroles rolebindings roles", "rbac.authorization.k8s.io"),
+    *of_group("daemonsets deployments statefulsets", "apps"),
     *of_group("nodes pods", "metrics.k8s.io"),
     "endpointslices.discovery.k8s.io",
     "networkpolicies.networking.k8s.io",

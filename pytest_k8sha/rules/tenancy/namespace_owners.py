@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN
+from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, PLATFORM
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.denial import WEBHOOK, Denial
 from pytest_k8sha.rules.workloads.namespaces import is_system
@@ -23,15 +23,21 @@ if TYPE_CHECKING:
 OWNER_WORDS = ("tenant", "customer", "client", "team", "squad", "owner", "department")
 """The last word of a label key that names a namespace's owner, such as ``example.com/team``."""
 
-COMMON_ADD_ON_NAMESPACES = ("default", "monitoring", "logging", "external-secrets", "external-dns", "vault", "tekton-*")
+COMMON_ADD_ON_NAMESPACES = (
+    "monitoring", "logging", "observability", "tracing", "prometheus", "grafana", "loki", "tempo", "jaeger", "datadog",
+    "opentelemetry", "fluent-bit", "metrics-server", "kubernetes-dashboard", "ingress", "nginx-ingress", "falco",
+    "projectcontour", "external-secrets", "sealed-secrets", "external-dns", "vault", "tekton-*", "argo-cd", "kong",
+)  # fmt: skip
 """Common namespaces of shared add-ons that no system declares."""
 
 ADD_ON_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.namespaces", str)
 PROGRAM = re.compile(r".+-(operator|system|controller)")
 """Names that suggest an add-on, but that a tenant may use too. They count only if no user or group is bound there."""
 
-BY_NAME = "by its name"
-"""The reason given for a namespace that matches `is_add_on`. It is a guess that a person should review."""
+BY_NAME, BY_ROLES = "by its name", "by the cluster-wide roles of its workloads"
+"""The reasons for an add-on's namespace. They are guesses that a person should review."""
+UNUSED = "it has no workloads"
+"""The reason why ``default`` is no tenant. That does not make its objects the platform's."""
 
 Object = dict[str, Any]
 
@@ -59,6 +65,18 @@ class Grouping:
 
     groups: tuple[NamespaceGroup, ...]
     platform: Mapping[str, str]
+
+
+@dataclass
+class Evidence:
+    """What a cluster shows about its namespaces, besides their names and labels."""
+
+    add_on_share: Mapping[str, float] = field(default_factory=dict)
+    """For each namespace with workloads, the share that a chart has bound to a cluster-wide role."""
+    own: Collection[str] = ()
+    """The namespaces with k8sha's name that have no workloads, and whose accounts can only read."""
+    self_labelled: Collection[str] = ()
+    """The namespaces whose users may be able to label them, because they have other roles than admin, edit and view."""
 
 
 @dataclass(frozen=True)
@@ -112,9 +130,46 @@ def metadata_remedy(cluster: Cluster, reason: str) -> str:
     return next((m.metadata_remedy for m in NAMESPACE_MANAGERS if m.confining_webhook(cluster, reason)), "")
 
 
-def group(namespaces: Iterable[Object], bound: Mapping[str, Collection[str]], label: str = "") -> Grouping:
+def platform_namespaces(
+    namespaces: Iterable[Object], bound: Mapping[str, Collection[str]], keys: Sequence[str], evidence: Evidence
+) -> dict[str, str]:
+    """Returns the namespaces that belong to no tenant, each with the reason. ``bound`` is as for `group`, and ``keys``
+    are label keys that take precedence over `default_keys`."""
+    metas = [space["metadata"] for space in namespaces if _is_candidate(space["metadata"])]
+    keys = [*keys, *default_keys(metas)]
+    labelled = {meta["name"]: next(filter(None, (_by_label(meta, key) for key in keys)), None) for meta in metas}
+    owners = labelled | managed(metas)  # a tenant cannot change what its manager records
+
+    def reason(name: str, meta: Mapping[str, Any]) -> str:
+        owner, share = owners[name], evidence.add_on_share.get(name)
+        if is_system(name) or any(manager.is_system(meta) for manager in NAMESPACE_MANAGERS):
+            return "a namespace of the cluster itself"
+        if name == "default" and not labelled[name]:
+            return UNUSED if share is None else ""
+        if owner and owner == owners.get("kube-system"):
+            return f"{owner.reason}, like kube-system"
+        if owner:
+            return (
+                owner.reason if owner.name == PLATFORM and not (owner.system or name in evidence.self_labelled) else ""
+            )
+        if is_add_on(name) or (PROGRAM.fullmatch(name) and share != 0 and not bound.get(name)):
+            return BY_NAME
+        by_evidence = "k8sha's own" if name in evidence.own else BY_ROLES if share and share > 0.5 else ""
+        return "" if bound.get(name) else by_evidence
+
+    return {meta["name"]: text for meta in metas if (text := reason(meta["name"], meta))}
+
+
+def group(
+    namespaces: Iterable[Object],
+    bound: Mapping[str, Collection[str]],
+    label: str = "",
+    platform: Mapping[str, str] | None = None,
+) -> Grouping:
     """Groups Namespace objects into tenants. ``bound`` maps each namespace to the users and groups bound in it.
     ``label`` is the label key that takes precedence. Skips terminating namespaces and those of a run."""
+    namespaces = list(namespaces)
+    platform = platform or platform_namespaces(namespaces, bound, [label], Evidence())
     objects = {name_of(space): space["metadata"] for space in namespaces if _is_candidate(space["metadata"])}
     own_label = owner_label(objects.values())
     by_manager = managed(list(objects.values()))
@@ -122,16 +177,6 @@ def group(namespaces: Iterable[Object], bound: Mapping[str, Collection[str]], la
         name: _by_label(meta, label) or by_manager.get(name) or _by_label(meta, own_label)
         for name, meta in objects.items()
     }
-    system_projects = {owners[name] for name in objects if name == "kube-system"} - {None}
-    platform: dict[str, str] = {}
-    for name, meta in objects.items():
-        owner = owners[name]
-        if is_system(name) or any(manager.is_system(meta) for manager in NAMESPACE_MANAGERS):
-            platform[name] = "a namespace of the cluster itself"
-        elif owner and owner in system_projects:
-            platform[name] = f"{owner.reason}, like kube-system"
-        elif _is_shared(name, owner, used=bool(bound.get(name))):
-            platform[name] = BY_NAME
     tenant_namespaces = [name for name in objects if name not in platform]
     by_owner: dict[Owner, list[str]] = {}
     for name in tenant_namespaces:
@@ -161,6 +206,11 @@ def owner_label(metas: Iterable[Mapping[str, Any]]) -> str:
     return min(counts, key=lambda key: (-counts[key], OWNER_WORDS.index(_last_word(key)), key), default="")
 
 
+def default_keys(metas: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Returns the label keys that name a team unless the user chooses others, in order of precedence."""
+    return list(dict.fromkeys(filter(None, ("team", owner_label(metas), "owner"))))
+
+
 def _last_word(key: str) -> str:
     return re.split(r"[/._-]", key.lower())[-1]
 
@@ -172,13 +222,6 @@ def _is_candidate(meta: Mapping[str, Any]) -> bool:
 def _by_label(meta: Mapping[str, Any], key: str) -> Owner | None:
     value = (meta.get("labels") or {}).get(key)
     return Owner(value, f"label {key}={value}") if key and value else None
-
-
-def _is_shared(name: str, owner: Owner | None, *, used: bool) -> bool:
-    """Returns whether the name suggests a shared add-on. ``default`` is shared even if a manager assigns it."""
-    if owner:
-        return name == "default" and bool(owner.system)
-    return is_add_on(name) or bool(PROGRAM.fullmatch(name) and not used)
 
 
 def _by_bindings(

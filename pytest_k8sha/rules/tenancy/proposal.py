@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
-from pytest_k8sha.rules.tenancy import bound_personas, namespace_owners
+from pytest_k8sha.rules.tenancy import bound_personas, namespace_owners, platform_evidence
 from pytest_k8sha.rules.tenancy.bound_personas import Bound, FoundPersona, slug
-from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME, NamespaceGroup
+from pytest_k8sha.rules.tenancy.namespace_owners import BY_NAME, BY_ROLES, NamespaceGroup
 from pytest_k8sha.rules.tenancy.promises import PROMISES
 
 if TYPE_CHECKING:
@@ -78,7 +78,7 @@ class Proposal:
 
     def missed(self, mapping: MappingFile) -> list[Missed]:
         """Returns the tenant namespaces that the mapping lists neither under a tenant nor under ``platform``. If it has
-        ``platform``, it must also list the namespaces that were assigned to the platform only by name."""
+        ``platform``, it must also list the namespaces that were assigned to the platform by a guess."""
         owner_names = {name: tenant.name for tenant in mapping.tenants for name in tenant.namespaces}
         missed = []
         for tenant in self.tenants:
@@ -90,9 +90,9 @@ class Proposal:
                 for name in tenant.namespaces
                 if name not in owner_names and not mapping.is_platform(name)
             ]
-        guessed = [name for name, reason in self.platform.items() if reason == BY_NAME] if mapping.platform else []
+        guessed = [name for name, why in self.platform.items() if why in {BY_NAME, BY_ROLES} and mapping.platform]
         return missed + [
-            Missed(name, f"assigned to the platform {BY_NAME}", platform=True)
+            Missed(name, f"assigned to the platform {self.platform[name]}", platform=True)
             for name in guessed
             if name not in owner_names and not mapping.is_platform(name)
         ]
@@ -104,13 +104,16 @@ class Proposal:
 
 
 def propose(
-    namespaces: Iterable[Mapping[str, Any]], bindings: Iterable[Mapping[str, Any]], label: str = ""
+    namespaces: Iterable[Mapping[str, Any]],
+    bindings: Iterable[Mapping[str, Any]],
+    label: str = "",
+    platform: Mapping[str, str] | None = None,
 ) -> Proposal:
     """Returns the proposal for these Namespace and RoleBinding objects. ``label`` is the label key that names a
-    namespace's tenant; by default it is detected."""
+    namespace's tenant; by default it is detected. Without ``platform``, names and labels decide what is no tenant."""
     spaces = [dict(space) for space in namespaces]
     bound = bound_personas.subjects(bindings)
-    grouping = namespace_owners.group(spaces, bound, label)
+    grouping = namespace_owners.group(spaces, bound, label, platform)
     levels = {name_of(space): labels_of(space).get(ENFORCE) for space in spaces}
     foreign = _shared(grouping.groups, bound)
     names: set[str] = set()
@@ -133,10 +136,11 @@ def propose(
     return Proposal(tuple(tenants), grouping.platform)
 
 
-def read(cluster: Cluster, label: str = "") -> Proposal:
+def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None = None) -> Proposal:
     """The proposal for a cluster. Raises `ApiError` and `TransportError`."""
     namespaces = cluster.snapshot.current("v1", "Namespace")
-    return propose(namespaces, cluster.snapshot.current("rbac.authorization.k8s.io/v1", "RoleBinding"), label)
+    bindings = cluster.snapshot.current("rbac.authorization.k8s.io/v1", "RoleBinding")
+    return propose(namespaces, bindings, label, platform or platform_evidence.platform_of(cluster, [label]))
 
 
 def _shared(groups: Iterable[NamespaceGroup], bound: Bound) -> set[str]:

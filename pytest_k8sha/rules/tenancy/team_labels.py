@@ -9,7 +9,7 @@ from typing import Any
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.model import LABEL_RUN, PLATFORM, UNASSIGNED
 from pytest_k8sha.rules.tenancy import namespace_owners
-from pytest_k8sha.rules.workloads.namespaces import is_system
+from pytest_k8sha.rules.tenancy.namespace_owners import UNUSED, Evidence, default_keys
 
 
 @dataclass
@@ -20,6 +20,8 @@ class Teams:
     keys: list[str] = field(default_factory=list)
     usable_keys: dict[str, int] = field(default_factory=dict)
     """For a namespace with an owner: how many of the keys override that owner when an object has them."""
+    platform: dict[str, str] = field(default_factory=dict)
+    """The result of `namespace_owners.platform_namespaces`, from which the run also infers its tenants."""
 
     def of_object(self, obj: dict[str, Any]) -> str:
         """Returns the team that an object's label names. Empty if the owner of its namespace applies."""
@@ -33,14 +35,16 @@ def assign(
     tenants: Mapping[str, str],
     keys: Sequence[str] = (),
     is_platform: Callable[[str], bool] = lambda _: False,
+    platform: Mapping[str, str] | None = None,
 ) -> Teams:
     """Returns the teams for these Namespace objects. ``tenants`` maps namespaces to the run's tenants. Without
-    ``keys``, the labels are ``team``, the cluster's most frequent owner label, and ``owner``."""
+    ``keys``, the labels are `namespace_owners.default_keys`. ``is_platform`` is the mapping's list."""
     spaces = {name_of(space): space for space in namespaces}
     metas = [space["metadata"] for space in spaces.values()]
     managed = namespace_owners.managed(metas)
-    defaults = dict.fromkeys(filter(None, ("team", namespace_owners.owner_label(metas), "owner")))
-    teams = Teams(dict(tenants), list(keys or defaults), dict.fromkeys(tenants, 0))
+    platform = dict(platform or namespace_owners.platform_namespaces(spaces.values(), {}, keys, Evidence()))
+    shared = {name for name, reason in platform.items() if reason != UNUSED}
+    teams = Teams(dict(tenants), list(keys or default_keys(metas)), dict.fromkeys(tenants, 0), platform)
     for name, space in spaces.items():
         labels = labels_of(space)
         key = next((key for key in teams.keys if labels.get(key)), "")
@@ -48,10 +52,10 @@ def assign(
             continue
         if is_platform(name):
             teams.namespaces[name] = PLATFORM
-        elif name in managed and not (keys and key) and not is_system(name):
+        elif name in managed and not (keys and key) and name not in shared:
             teams.namespaces[name], teams.usable_keys[name] = managed[name].name, 0
         elif key:
             teams.namespaces[name], teams.usable_keys[name] = labels[key], teams.keys.index(key) + 1
         else:
-            teams.namespaces[name] = PLATFORM if is_system(name) or LABEL_RUN in labels else UNASSIGNED
+            teams.namespaces[name] = PLATFORM if name in shared or LABEL_RUN in labels else UNASSIGNED
     return teams

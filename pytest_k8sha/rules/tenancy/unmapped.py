@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,10 +19,11 @@ if TYPE_CHECKING:
 SHOWN = 10
 
 
-def proposed(cluster: Cluster) -> tuple[list[TenantOrder], str]:
+def proposed(cluster: Cluster, platform: Mapping[str, str] | None = None) -> tuple[list[TenantOrder], str]:
     """Returns the proposed tenants of a cluster that has no mapping, and a note on how they were found. Raises
     `NotEvaluated` if there are no tenants, and `RequestError`."""
-    tenants = [mapping.Mapped.model_validate(tenant.as_dict()) for tenant in proposal.read(cluster).tenants]
+    entries = proposal.read(cluster, platform=platform).tenants
+    tenants = [mapping.Mapped.model_validate(tenant.as_dict()) for tenant in entries]
     if not tenants:
         raise NotEvaluated("all namespaces belong to the platform", remedy="pass a mapping: tenants=existing:FILE")
     names = ", ".join(tenant.name for tenant in tenants[:SHOWN]) + (", …" if tenants[SHOWN:] else "")

@@ -12,7 +12,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import owners
 from pytest_k8sha.rules.workloads.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, age, is_ready
-from pytest_k8sha.rules.workloads.namespaces import is_managed
+from pytest_k8sha.rules.workloads.namespaces import OWN_PREFIX, is_managed
 from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
 
@@ -35,8 +35,7 @@ SETTLE = 20.0
 def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
     """Reads the workloads of the given namespaces, or of all but the system's, from the cluster's snapshot.
 
-    Skips the namespaces that this run creates for its tests (their names begin with ``k8sha-``). Raises `UsageError`
-    for a given namespace that does not exist.
+    Skips k8sha's own namespaces. Raises `UsageError` for a given namespace that does not exist.
     """
     chosen = frozenset(namespaces)
     return cluster.snapshot.derived((Inventory, chosen), partial(_read, cluster, chosen))
@@ -185,10 +184,10 @@ def current(cluster: Cluster, namespaces: Collection[str], waited: MutableMappin
 
 def is_judged(namespace: str, chosen: Collection[str]) -> bool:
     """Whether the rules apply to a namespace: to the selected ones, or by default to all but system, provider-managed
-    and test namespaces."""
+    and k8sha's own namespaces."""
     if chosen:
         return namespace in chosen
-    return not (namespace in SYSTEM or is_managed(namespace) or namespace.startswith("k8sha-"))
+    return not (namespace in SYSTEM or is_managed(namespace) or namespace.startswith(OWN_PREFIX))
 
 
 def _usable(node: dict[str, Any]) -> bool:

@@ -7,6 +7,8 @@ from functools import cache
 from pytest_k8sha.core.registry import ExtensionPoint, systems
 
 MANAGED_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.managed_namespaces", str)
+OWN_PREFIX = "k8sha"
+"""How the namespaces of a run, of `k8sha install` and of a read-only login begin. A tenant can choose it too."""
 
 
 @cache

@@ -113,10 +113,10 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 )
                 attempt = Attempt(f"list the {plural} {format_namespaces(namespaces)}", "GET", path, code=code)
                 forbid(about_persona(judge, persona, namespaces), persona, attempt)
-    for _, persona in everybody(tenants):
+    for tenant, persona in everybody(tenants):
         for attempt in everywhere:
             forbid(judge, persona, attempt)
-        for namespace, group, plural in SYSTEM:
+        for namespace, group, plural in (entry for entry in SYSTEM if entry[0] not in tenant.namespaces):
             path = kinds[group, plural].path(namespace)
             code = f"list-allowed:{plural}:{namespace}"
             forbid(judge, persona, Attempt(f"list the {plural} of {namespace}", "GET", path, code=code))

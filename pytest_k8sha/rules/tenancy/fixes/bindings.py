@@ -19,7 +19,7 @@ from pytest_k8sha.rules.tenancy import credentials, grants
 from pytest_k8sha.rules.tenancy.access import READING, VERBS, Pair, Rule
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
 from pytest_k8sha.rules.tenancy.messages import listed
-from pytest_k8sha.rules.tenancy.namespace_owners import is_add_on
+from pytest_k8sha.rules.tenancy.platform_evidence import platform_of
 from pytest_k8sha.rules.tenancy.rbac_public import (
     ANONYMOUS_SUBJECTS,
     account_namespace,
@@ -109,6 +109,10 @@ class BindingFixes:
         return self._cluster.snapshot.current(API_VERSION, kind if namespace else f"Cluster{kind}", namespace)
 
     @cached_property
+    def _platform(self) -> Mapping[str, str]:
+        return platform_of(self._cluster)
+
+    @cached_property
     def _login(self) -> set[str]:
         user, groups = self._cluster.snapshot.derived("login", lambda: credentials.whoami(self._cluster.client))
         return {f"User {user}", *(f"Group {group}" for group in groups)}
@@ -145,10 +149,8 @@ class BindingFixes:
         namespace = _account(subject)[0]
         if not namespace:  # a person who administers the cluster may be an operator who also works in a tenant
             return len(owners(self._tenants, subject)) == 1 and not cluster_admin
-        is_default = account_namespace(subject) and not is_add_on(namespace)
-        if is_system(namespace) or not (is_default or owners(self._tenants, subject)):
-            return False
-        return self._token_users(subject) == []
+        is_of_team = owners(self._tenants, subject) or (account_namespace(subject) and namespace not in self._platform)
+        return bool(is_of_team) and not is_system(namespace) and self._token_users(subject) == []
 
     def _token_users(self, subject: str) -> list[str] | None:
         """The workloads that mount a token of the account; None if that is unknown."""
