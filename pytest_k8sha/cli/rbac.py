@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
+from typing import Any
 
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.core import commands, temporary
 from pytest_k8sha.core.errors import UsageError
 
 API_GROUP = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)+")
@@ -22,6 +25,18 @@ secrets_option = click.option(
 
 
 @click.command("rbac")
+@click.option(
+    "--first-look/--full",
+    default=None,
+    help="Omit or include Secrets and impersonation (default: omit them with --write-kubeconfig, else include them).",
+)
+@click.option(
+    "--write-kubeconfig",
+    "path",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Create the role and an account in the cluster, and write a new kubeconfig that is valid for 8 hours.",
+)
+@click.option("--context", help="The context in which --write-kubeconfig creates them (default: the current one).")
 @click.option("--impact", default="observe", show_default=True, help="The highest impact of the run's checks.")
 @click.option(
     "--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite (default: all of them). Repeatable."
@@ -38,7 +53,7 @@ secrets_option = click.option(
     metavar="NAME[,NAME]",
     help="An API group of custom resources that a manifest backup or a plan compares. Repeatable.",
 )
-@click.option("--name", default="k8sha-observe", show_default=True, help="The name of the ClusterRole.")
+@click.option("--name", help="The name of the ClusterRole (default: k8sha-observe, or k8sha-first-look).")
 @secrets_option
 @options.as_json
 @options.debug
@@ -47,15 +62,18 @@ def rbac(
     suite: tuple[str, ...],
     tenants: Path | None,
     api_groups: tuple[str, ...],
-    name: str,
+    name: str | None,
     *,
+    first_look: bool | None = None,
+    path: Path | None = None,
+    context: str | None = None,
     secrets: bool | None,
     as_json: bool,
 ) -> None:
     """Print the ClusterRole that a run with `--impact observe` needs, as a manifest.
 
-    No cluster is contacted. `k8sha rbac | kubectl apply -f -` creates the role. Its rules cover the checks of the
-    chosen suites, and name no subresource.
+    Only `--write-kubeconfig FILE` contacts a cluster: it creates a read-only login. `k8sha rbac | kubectl apply -f -`
+    creates just the role. Its rules cover the checks of the chosen suites, and name no subresource.
     """
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.rules import permissions
@@ -74,9 +92,38 @@ def rbac(
             raise UsageError(
                 "an API group of custom resources must be a domain name", value=group, remedy="e.g. cache.example.com"
             )
-    identities = mapping.impersonated(mapping.read(tenants)) if tenants else None
+    first_look = bool(path) if first_look is None else first_look
+    name = name or (permissions.FIRST_LOOK if first_look else permissions.NAME)
+    identities = mapping.impersonated(mapping.read(tenants) if tenants else []) if tenants or first_look else None
+    secrets = bool(secrets) if first_look else secrets
     labelled_rules = list(permissions.rules(chosen, identities, groups, secrets=secrets))
-    if as_json:
+    if path:
+        _write_kubeconfig(path, context, permissions.cluster_role(name, labelled_rules))
+    elif as_json:
         console.dump(permissions.cluster_role(name, labelled_rules))
     else:
         console.say(permissions.as_yaml(name, labelled_rules).rstrip())
+
+
+def _write_kubeconfig(path: Path, context_name: str | None, role: dict[str, Any]) -> None:
+    from pytest_k8sha.clusters import login
+    from pytest_k8sha.clusters.kube import kubeconfig
+
+    name, context = role["metadata"]["name"], kubeconfig.load(None, context_name)
+    if not re.fullmatch(r"k8sha[a-z0-9-]{0,57}[a-z0-9]", name):
+        raise UsageError("the login needs a DNS label that begins with k8sha", value=name, remedy="--name k8sha-audit")
+    try:
+        path.touch(mode=0o600, exist_ok=False)
+    except OSError as error:
+        raise UsageError(f"cannot create {path}: {error.strerror}", remedy="name a new file") from error
+    console.note(f"context {context.name}: creating Namespace, ServiceAccount, ClusterRole and binding {name}")
+    remove = commands.command("kubectl --context {} delete namespace {}", context.name, name)
+    try:
+        with temporary.folder() as private:
+            config, expiry = login.create(context, role, private)
+        path.write_text(json.dumps(config, indent=2, default=str))
+    except BaseException:
+        path.unlink()
+        raise
+    console.note(f"wrote {path}, valid until {expiry}. Next: `{commands.command('k8sha check --kubeconfig {}', path)}`")
+    console.note(f"`{remove}` removes all four objects, and revokes the token in the file")

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 _FORBIDDEN = re.compile(r'User "([^"]+)" cannot (\w+) (?:resource|path) "([^"]+)"')
 """The message of the API server for a 403."""
+_SENSITIVE = re.compile(r"(?<= may not )(impersonate \w+|(get|list|watch) secrets)$")
+"""The permissions that the role for a first look omits on purpose."""
 
 
 def open_question(result: Result) -> str:
@@ -35,9 +37,11 @@ def missing_right(result: Result) -> str:
 def lines(model: ReportModel) -> list[str]:
     """Returns a line for each permission, starting with the one that blocks the most checks."""
     checks: dict[str, set[str]] = {}
-    for result in model.results:
-        if right := missing_right(result):
-            checks.setdefault(right, set()).add(result.name)
+    missing = [(right, result.name) for result in model.results if (right := missing_right(result))]
+    matches = filter(None, (_SENSITIVE.search(right) for right, _ in missing))
+    kinds = {"read Secrets" if match[2] else "impersonate users" for match in matches}
+    for right, name in missing:
+        checks.setdefault(_SENSITIVE.sub(" or ".join(sorted(kinds)), right), set()).add(name)
     rights = sorted(checks, key=lambda right: (-len(checks[right]), right))
     text = [f"  {right}: {plural(len(checks[right]), 'check')}" for right in rights]
     return ["missing permissions (`k8sha rbac` prints the role):", *text] if text else []

@@ -177,6 +177,26 @@ def test_a_leak_is_found_without_impersonation(prod: Production) -> None:
     assert prod.losses(model) == ["TEN-ACC-005", "TEN-FLW-002", "TEN-VIS-001", "TEN-VIS-002", "TEN-VIS-003"]
 
 
+def test_the_login_for_a_first_look_finds_the_leak_and_is_no_finding(
+    prod: Production, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its missing permissions take one line, a second call renews it, and its namespace takes the role with it."""
+    name, roles = "k8sha-first-look", prod.cluster.resource(RBAC, "ClusterRole")
+    monkeypatch.setenv("KUBECONFIG", prod.cluster.state.kubeconfig)
+    try:
+        for file in ("first", "second"):
+            done = CliRunner().invoke(app, ["rbac", f"--write-kubeconfig={prod.work / file}"])
+            assert done.exit_code == 0, done.output
+        model = prod.observe(prod.work / "second")
+    finally:
+        prod.cluster.resource("v1", "Namespace").delete(name, missing_ok=True)
+        eventually(lambda: roles.find(name) is None, what="the role is deleted", timeout=120)
+    assert any("secrets 'database'" in offender.seen for offender in offenders(model))
+    assert not [o for o in offenders(model) if name in o.subject + o.seen or o.check == "FLT-CRD-001"]
+    assert len(missing_rights.lines(model)[1:]) == 1
+    assert not [(r.name, r.reason) for r in model.results if is_open(r) and not missing_rights.missing_right(r)]
+
+
 def test_the_role_view_judges_what_it_can_see(prod: Production) -> None:
     """Workloads are judged without nodes, and the right is named once."""
     model = prod.observe(prod.kubeconfig(role="view"))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.credentials_oidc import jwt_end
+from pytest_k8sha.clusters.kube.credentials_oidc import jwt_claim, jwt_end
 from pytest_k8sha.clusters.kube.user_credentials import has_own
 
 if TYPE_CHECKING:
@@ -22,6 +22,8 @@ class Credentials:
     sort: str
     ends: float | None = None
     said: str = ""
+    short_lived_user: str = ""
+    """The subject of a token that was issued for at most a day."""
 
 
 def of(context: Context) -> Credentials:
@@ -61,8 +63,9 @@ def _token(user: dict[str, Any]) -> Credentials | None:
                 return Credentials("token", said=f"the token file cannot be read ({error.strerror})")
     if not token:
         return None
-    ends = jwt_end(str(token))
-    return Credentials("token", ends, "token" if ends is not None else "a token without a known expiry")
+    ends, issued = jwt_end(str(token)), jwt_claim(str(token), "iat", float)
+    subject = jwt_claim(str(token), "sub", str) if ends and issued and ends - issued <= 86400 else ""
+    return Credentials("token", ends, "token" if ends is not None else "a token without a known expiry", subject or "")
 
 
 def _content(user: dict[str, Any], key: str) -> bytes | None:

@@ -9,9 +9,9 @@ from __future__ import annotations
 import base64
 import json
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from http.client import HTTPException
-from typing import Any
+from typing import Any, TypeVar
 from urllib.error import HTTPError
 from urllib.parse import quote_plus, urlencode
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
@@ -19,6 +19,8 @@ from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
+
+T = TypeVar("T")
 
 _TIMEOUT = 30.0
 _LEEWAY = 10.0
@@ -100,13 +102,14 @@ class IdToken:
 
 
 def jwt_end(token: str) -> float | None:
-    """Returns the ``exp`` of a JWT (RFC 7519, section 4.1.4) in seconds since the epoch; None if the token is not a JWT
-    or has no expiry. Verifying the signature is left to the server."""
-    parts = token.split(".")
-    if len(parts) != 3:
-        return None
+    """Returns the ``exp`` of a JWT (RFC 7519, section 4.1.4) in seconds since the epoch."""
+    return jwt_claim(token, "exp", float)
+
+
+def jwt_claim(token: str, name: str, convert: Callable[[Any], T]) -> T | None:
+    """Returns None if the token is not a JWT or lacks the claim. Verifying the signature is left to the server."""
     try:
-        claims = json.loads(base64.urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4)))
-        return float(claims["exp"])
+        _, payload, _ = token.split(".")
+        return convert(json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))[name])
     except (ValueError, KeyError, TypeError):
         return None

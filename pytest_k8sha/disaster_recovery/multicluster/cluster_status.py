@@ -101,6 +101,7 @@ class ClusterStatus:
     unread: dict[str, str] = field(default_factory=dict)
     transitional: dict[str, str] = field(default_factory=dict)
     """Nodes that are not ready because they are joining or being removed, with the reason. ``nodes`` omits them."""
+    short_lived_user: str = ""
 
     @property
     def answers(self) -> bool:
@@ -157,6 +158,7 @@ def look(cluster: Cluster, seconds: float) -> ClusterStatus:
         status.server, status.context = context.server, context.name
         identity = credentials.of(context)
         status.sort, status.ends, status.credentials = identity.sort, identity.ends, identity.said
+        status.short_lived_user = identity.short_lived_user
         status.uid = str(_get(cluster, deadline, "/api/v1/namespaces/kube-system")["metadata"]["uid"])
     except K8shaError as error:
         if not isinstance(error, ApiError) or error.status != 403:

@@ -15,6 +15,7 @@ from pytest_k8sha.disaster_recovery.multicluster import overview, table
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.workloads.namespaces import OWN_PREFIX
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
@@ -162,9 +163,14 @@ def check_credentials(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def lasting(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that each context's credentials are valid for long enough. Skips those without an expiry date."""
+    """Checks that each context's credentials are valid for long enough. Skips those without an expiry date, and a
+    short-lived token that no failover depends on: that of the only cluster, or of k8sha's own account."""
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, ""):
+        user = status.short_lived_user
+        if user and (len(fleet_state.sights) == 1 or user.startswith(f"system:serviceaccount:{OWN_PREFIX}")):
+            judge.skip(_subject(status), "this run uses a token that was issued for at most a day")
+            continue
         if status.ends is None:
             judge.skip(_subject(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
             continue

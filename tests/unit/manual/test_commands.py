@@ -34,8 +34,9 @@ OFFLINE = re.compile(
 """Commands that contact no cluster."""
 UNAVAILABLE = re.compile(
     r"history s3://|--pdf|lint -$|--head HEX|accept [0-9a-f]{12}|^k8sha verify evidence |memcached"
+    r"|--write-kubeconfig"
 )
-"""They need a bucket, a browser, another program's output, a particular record, or an installed package."""
+"""They need a cluster, a bucket, a browser, another program's output, a particular record, or a package."""
 SAMPLE = {"prod": "east", "analytics": "data-0", "2027-02-01": "2999-01-01"}
 """What the sample record has in place of a reader's cluster and namespace, and a date that stays in the future."""
 ANSWERS = "lost-pod\nshop\n2m\nAda\nLi\n"

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of
 from pytest_k8sha.clusters.providers.twin import policies, versions
 from pytest_k8sha.clusters.providers.twin.definitions import HAD_WEBHOOK
 from pytest_k8sha.clusters.providers.twin.resources import API_SERVICES, BUILT_IN_GROUPS, DEFINITIONS
-from pytest_k8sha.core import text
+from pytest_k8sha.core import commands, text
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 if TYPE_CHECKING:
@@ -86,4 +86,9 @@ def _unread(snapshot: ClusterSnapshot) -> Iterator[str]:
         plural, _, group = resource.partition(".")
         by_reason[reason].add(plural if group in BUILT_IN_GROUPS and plural != "*" else f"resources of {group}")
     for reason, names in sorted(by_reason.items()):
-        yield f"Not copied ({reason}): {', '.join(sorted(names))}."
+        groups = {name.partition(".")[2] for name, why in snapshot.unread.items() if why == reason} - BUILT_IN_GROUPS
+        # A login without Secrets must not get them, or impersonation, from this command.
+        flags = commands.Options(["--first-look"] if groups and "secrets" in names else [])
+        command = commands.command("k8sha rbac {} {}", flags, commands.options(api_group=",".join(sorted(groups))))
+        remedy = f" `{command}` prints a role that may read {'the custom resources' if groups else 'them'}."
+        yield f"Not copied ({reason}): {', '.join(sorted(names))}.{remedy if reason.startswith('403') else ''}"
