@@ -25,6 +25,7 @@ NOTHING_EVALUATED = 5
 
 COMMANDS = {
     "init": ("init", "Write a first test and a CI workflow for a repository."),
+    "check": ("check", "Check the current context read-only, and list what to fix first."),
     "run": ("run", "Run the suites and write the report."),
     "whatif": ("whatif", "Rehearse failures, changes and upgrades on a copy of a cluster."),
     "snapshot": ("snapshot", "Save a cluster to a file, without secret values, for a twin."),
@@ -63,7 +64,7 @@ COMMANDS = {
 
 GROUPS = {
     "Run checks": {
-        "init, run, lint": "Write a first test; check clusters or manifests",
+        "check, run, lint, init": "Check clusters or manifests; write a first test",
         "up, status, down, recover": "Manage test clusters; clean up after killed runs",
         "catalog, schema, doctor": "List checks and file formats; check this machine",
     },
@@ -89,8 +90,8 @@ GROUPS = {
 """The rows of ``k8sha --help``, by heading. Each command is in one row, and the help fits one screen."""
 
 EXAMPLES = {
+    "k8sha check": "Check the cluster of your current context, read-only",
     "k8sha run": "Create and check two local clusters",
-    "k8sha run --cluster prod=context:prod": "Check your cluster, read-only",
     "k8sha lint k8s/": "Check manifests before you deploy",
 }
 

@@ -127,15 +127,16 @@ def _contains(problem: Problem, search: str) -> bool:
 
 
 def _lines(problems: Sequence[Problem]) -> Iterator[str]:
-    """Yields the problems by cause. Each is one line, so that grep finds it."""
+    """Yields the problems by cause and urgency. Each is one line, so that grep finds it."""
     from pytest_k8sha.reports.screen import cut
 
-    by_cause: dict[str, list[Problem]] = {}
+    groups: dict[tuple[str, str], list[Problem]] = {}
     for problem in problems:
-        by_cause.setdefault(problem.cause, []).append(problem)
-    for cause, group in by_cause.items():
+        kind = problem.purpose or ("add-ons" if problem.add_on else "minor" * problem.minor)
+        groups.setdefault((problem.cause, kind), []).append(problem)
+    for (cause, kind), group in groups.items():
         checks = ", ".join(dict.fromkeys(check for problem in group for check in problem.checks))
-        yield one_line(f"{cause}: {group[0].consequence.label} ({checks})")
+        yield one_line(f"{cause}: {'; '.join(filter(None, [group[0].consequence.label, kind]))} ({checks})")
         for problem in group:
             facts = [problem.cluster, problem.team and f"team {problem.team}", "patch" if problem.fix else ""]
             notes = ", ".join(filter(None, [*facts, "accepted" if problem.accepted else ""]))

@@ -101,6 +101,10 @@ class Outcome:
     def _exit_reasons(self, code: int) -> list[str]:
         reasons = "; ".join(self.reasons)
         if self.level == "any":
+            from pytest_k8sha.reports.threshold import unproved
+
+            if self.reasons and not unproved(self.model):  # the lines above have the details and the only count
+                reasons = "problems were found" if self.model.open_failures else "a check was inconclusive"
             return [f"exit code {code}: {reasons or 'pytest ended with an error'}"] if code else []
         lines = [f"exit code {code} with --fail-on {self.level}: {reasons or 'no such findings'}"]
         if self.level == "new" and not self.before:

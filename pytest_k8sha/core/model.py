@@ -75,6 +75,14 @@ class Severity(IntEnum):
         return self.name.lower()
 
 
+class Purpose(StrEnum):
+    """What a workload provides to many others. Reports list outages in this order."""
+
+    DNS = "dns"
+    ENTRY_POINT = "entry-point"
+    DATABASE = "database"
+
+
 class Verdict(StrEnum):
     """The conclusion of a check. An error is never a denial, missing data is never a pass, and zero subjects never
     pass."""

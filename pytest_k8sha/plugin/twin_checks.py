@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import pytest
 
-from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.suites.twin import allowed_checks
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.suites.twin.evaluation import Evaluation
 
+IS_TWIN = "is_twin"
+"""The key of a cluster's line that says that its context points to a twin."""
 _EVALUATION: pytest.StashKey[Evaluation] = pytest.StashKey()
 
 
@@ -28,7 +32,26 @@ def twins(session: Session, names: Iterable[str]) -> list[str]:
 def mark(session: Session, case: Case) -> dict[str, bool]:
     """Returns the record field of a result that comes from a copy."""
     is_rehearsal = case.spec is not None and case.spec.id.startswith(allowed_checks.REHEARSALS)
-    return {"on_copy": True} if is_rehearsal or twins(session, _clusters(session, case)) else {}
+    names = _clusters(session, case)
+    return {"on_copy": True} if is_rehearsal or twins(session, names) or _twin_contexts(session, names) else {}
+
+
+def _twin_contexts(session: Session, names: Iterable[str]) -> list[str]:
+    """Returns the clusters that are given as a context, and turn out to be twins."""
+    orders, found = session.spec.clusters, []
+    for name in names:
+        if session.provided and name in orders and orders[name].provider == "context":
+            with suppress(K8shaError):  # it cannot be used
+                found += [name] if session.readiness(name).facts.get(IS_TWIN) else []
+    return found
+
+
+def is_twin_context(cluster: Cluster) -> bool:
+    """Whether a context points to a twin. Uses only the cached list of namespaces."""
+    from pytest_k8sha.clusters.providers.twin import origin
+
+    namespaces = cluster.snapshot.cached("v1", "Namespace") if cluster.state.provider == "context" else None
+    return bool(origin.annotation(namespaces or ()))
 
 
 def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> Evaluation | None:
@@ -51,6 +74,9 @@ def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> E
 
 def set_up(session: Session, case: Case) -> None:
     """Like `start`, for a collected test. A user's own test or check is not restricted."""
+    if case.spec and case.is_bundled:
+        for name in _twin_contexts(session, _clusters(session, case)):
+            allowed_checks.require(case.spec.id, name)
     names = twins(session, _clusters(session, case))
     if names and case.spec and case.is_bundled:
         case.connected = bool(case.cluster)

@@ -24,7 +24,7 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.core.text import printable
-from pytest_k8sha.plugin import teams, twin_checks
+from pytest_k8sha.plugin import purposes, teams, twin_checks
 from pytest_k8sha.plugin.failure_text import Body, compose
 from pytest_k8sha.plugin.item_state import Case, Needs, case_of, renew
 from pytest_k8sha.plugin.masking import mask_report, mask_result
@@ -188,6 +188,8 @@ class Verdicts:
             if self.session.options.filtered:
                 teams.narrow(self.session, data)
                 verdict = Verdict(data["verdict"])
+            if case.cluster:
+                purposes.label_findings(self.session, case.cluster, data["findings"])
         data["findings"] = _kept(case, data["findings"])
         data = self.session.redact(data)
         if not _is_built_in(case):

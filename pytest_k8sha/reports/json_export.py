@@ -81,7 +81,9 @@ def problems_as_json(selected: Sequence[Problem], model: ReportModel) -> dict[st
         "problems": [_problem(problem, targets[problem.cluster]) for problem in selected],
         "todo": [
             {
+                "id": item.id,
                 "cause": item.cause,
+                "minor": item.minor,
                 "title": item.title,
                 "consequence": item.consequence.name.lower(),
                 "severity": item.severity,
@@ -103,6 +105,8 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
     return {
         **{name: getattr(problem, name) for name in names},
         "consequence": problem.consequence.name.lower(),
+        "purpose": problem.purpose,
+        "minor": problem.minor,
         "accepted": problem.accepted,
         "fix": _fix(fix, target) if fix else None,
         "findings": [

@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import LOG
 from pytest_k8sha.core.finding import Finding as RuleFinding
 from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
-from pytest_k8sha.core.model import ObjectRef, Severity, Verdict
+from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
 from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Words
 from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
 from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
@@ -67,6 +67,7 @@ class Finding(RuleFinding):
     related: Annotated[tuple[ObjectRef, ...], Else(())] = field(default=(), kw_only=True, compare=False)
     location: Annotated[Location, Else(Location())] = field(default=Location(), kw_only=True, compare=False)
     symptom_of: Words = field(default="", kw_only=True, compare=False)
+    purpose: Annotated[Purpose | None, Else(None)] = field(default=None, kw_only=True, compare=False)
     since: Words = ""
     """When an earlier run first reported it. Empty if it is new, or if the run was not compared."""
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def matching(reference: str, problems: Iterable[Problem]) -> list[Problem]:
-    """Returns the problems with this id or cause, or with a finding of this id or check. Case is ignored."""
+    """Returns the problems with this id, cause or entry, or with a finding of this id or check. Case is ignored."""
     return [problem for problem in problems if reference.lower() in {name.lower() for name in _names(problem)}]
 
 
@@ -31,4 +31,5 @@ def unknown(reference: str, problems: Sequence[Problem], *, kind: str, checks: I
 
 
 def _names(problem: Problem) -> set[str]:
-    return {problem.id, problem.cause, *problem.checks, *(finding.id for finding in problem.findings)}
+    entries = (".".join(problem.entry[:length]) for length in (2, 3))
+    return {problem.id, problem.cause, *entries, *problem.checks, *(finding.id for finding in problem.findings)}

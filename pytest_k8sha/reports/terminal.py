@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,14 +30,15 @@ if TYPE_CHECKING:
 ROWS = 45
 """The most rows that the result takes on a terminal with 100 columns."""
 DEFAULT_RUN = Path("k8sha-out")
-ENTRIES = 15
+ENTRIES = 10
 """The most entries of the to-do list that are shown."""
 CLUSTERS = 3
+ADD_ONS = 8
 COMMAND_ROWS = 3
 """A fix whose commands take more rows is not printed."""
 
 # The order in which the parts get their rows.
-_ESSENTIAL, _TOP_FIXES, _EXPLANATIONS, _NEXT_TITLES, _NEXT_FIXES, _TITLES, _OTHER_FIXES, _EXTRAS = range(8)
+_ESSENTIAL, _TITLES, _TOP_FIXES, _EXPLANATIONS, _OTHER_FIXES, _EXTRAS = range(6)
 _INDENT = "    "
 
 
@@ -59,7 +61,8 @@ def _short(path: Path) -> str:
 
 def reference(item: TodoItem) -> str:
     """Returns the id of an entry for a command line. A cause that is not a plain name is replaced by a problem id."""
-    return item.cause if re.fullmatch(r"\w[\w.-]{0,47}", item.cause, re.ASCII) else item.problems[0].id
+    name = item.id or item.cause
+    return name if re.fullmatch(r"\w[\w.-]{0,69}", name, re.ASCII) else item.problems[0].id
 
 
 @dataclass(frozen=True)
@@ -82,7 +85,14 @@ class Overview:
         gap = [Part([(_EXPLANATIONS, [""])])] if rest else []
         if is_whatif:
             return fit([_status(f"{headline(self.model).text}."), *self._answers(), *rest], limit)
-        return fit([*self._outcome(), *self._todo_list(), *gap, *rest], limit)
+        items = todo_list(problems(self.model))
+        shown = [item for item in items if not item.add_on][:ENTRIES]
+        while True:  # the footer counts the entries that do not fit
+            entries = self._entries(shown)
+            lines = fit([*self._outcome(items), *entries, *self._footer(items, shown), *gap, *rest], limit)
+            if len(shown) <= 1 or any(line.startswith(f"{len(shown):>2}. ") for line in lines):
+                return lines
+            shown.pop()
 
     def details(self) -> list[str]:
         """Returns the same in full, for ``--details``."""
@@ -91,7 +101,9 @@ class Overview:
         text += summary.accepted(self.exceptions, everything) if self.exceptions else []
         outcome = [f"{headline(self.model).text}."]
         outcome += [f"{cluster.label}: {summary.verdicts(cluster)}" for cluster in self.model.clusters]
-        entries = [line for part in self._todo_list(everything) for line in part.versions[-1][1]]
+        items = todo_list(problems(self.model))
+        parts = [*self._entries(items), *self._footer(items, items)]
+        entries = [line for part in parts for line in part.versions[-1][1]]
         rest = map(one_line, [*text, *self._leftovers(), *self.closing])
         outcome += filter(None, [copies.notice(self.model)])
         answers = [line for part in answer_text.parts(self.model, _ESSENTIAL) for line in part.versions[-1][1]]
@@ -103,7 +115,13 @@ class Overview:
         if self.model.open_failures:
             yield Part([(_ESSENTIAL, [f"problems and remedies: k8sha findings{self.arguments}"])])
 
-    def _outcome(self) -> Iterator[Part]:
+    def _outcome(self, items: Sequence[TodoItem]) -> Iterator[Part]:
+        """With one cluster, the number of problems is the only count."""
+        count = plural(sum(len(item.problems) for item in items), "problem")
+        named = [cluster for cluster in self.model.clusters if cluster.name]
+        if items and len(named) == 1:
+            yield _status(f"{named[0].label}: {count}, most urgent first")
+            return
         yield _status(f"{headline(self.model).text}.")
         # Checks across clusters get a line only if they need attention.
         clusters = [c for c in self.model.clusters if c.name or c.totals.failed or c.totals.inconclusive]
@@ -115,32 +133,32 @@ class Overview:
             totals = Totals.of(result for cluster in rest for result in cluster.results)
             lines.append(f"{len(rest)} other clusters: {judged(totals, sum(cluster.unjudged for cluster in rest))}")
         yield Part([(_EXPLANATIONS, lines)])
+        if items:
+            heading = f"{count}, most urgent first:"
+            yield Part([(_ESSENTIAL, [heading]), (_EXPLANATIONS, ["", heading])])
 
-    def _todo_list(self, limit: int = ENTRIES) -> Iterator[Part]:
-        items = todo_list(problems(self.model))
+    def _entries(self, items: Sequence[TodoItem]) -> list[Part]:
+        parts: list[Part] = []
+        for number, item in enumerate(items, 1):
+            starts_group = number == 1 or items[number - 2].heading != item.heading
+            heading = [item.heading.upper()] if starts_group else []
+            parts.append(self._entry(number, item, heading, parts[-1] if parts else None))
+        return parts
+
+    def _footer(self, items: Sequence[TodoItem], shown: Sequence[TodoItem]) -> Iterator[Part]:
+        """Counts the problems that have no numbered entry, and gives the commands that list them."""
         if not items:
             return
-        objects = [problem for item in items for problem in item.problems]
-        patches = sum(problem.fix is not None for problem in objects)
-        heading = f"{plural(len(items), 'thing')} to do for {plural(len(objects), 'problem')}, most urgent first"
-        shown_commands = (
-            f"{f'all {len(objects):,} problems' if objects[1:] else 'details'}: k8sha findings{self.arguments}"
-        )
-        footer = [shown_commands]
-        if patches:
-            fixes = f"{plural(patches, 'patch', 'patches')}: k8sha fix{self.arguments}"
-            footer = (
-                [f"{shown_commands}    {fixes}"]
-                if rows([f"{shown_commands}    {fixes}"]) == 1
-                else [shown_commands, fixes]
-            )
-        yield Part([(_ESSENTIAL, [f"{heading}:"]), (_EXPLANATIONS, ["", f"{heading}:"])])
-        previous: Part | None = None
-        for number, item in enumerate(items[:limit], 1):
-            starts_group = number == 1 or items[number - 2].consequence != item.consequence
-            previous = self._entry(number, item, [item.consequence.label.upper()] if starts_group else [], previous)
-            yield previous
-        yield Part([(_ESSENTIAL, [shown_commands]), (_EXPLANATIONS, footer)])
+        add_ons = [f"{item.add_on} ({len(item.problems):,})" for item in items if item.add_on and item not in shown]
+        if add_ons:
+            text = f"add-ons with minor problems: {listed(add_ons, ADD_ONS)}"
+            yield Part([(_TITLES, [cut(text, 1)]), (_TOP_FIXES, [cut(text, 2)])])
+        hidden = Counter(problem.minor for item in items if item not in shown for problem in item.problems)
+        counts = [f"{hidden[minor]:,} {word}" for minor, word in ((False, "urgent"), (True, "minor")) if hidden[minor]]
+        label = f"not listed: {' and '.join(counts)}; all problems" if counts else "details"
+        yield Part([(_ESSENTIAL, [f"{label}: k8sha findings{self.arguments}"])])
+        if any(problem.fix for item in items for problem in item.problems):
+            yield Part([(_EXPLANATIONS, [f"patches: k8sha fix{self.arguments}"])])
 
     def _entry(self, number: int, item: TodoItem, heading: list[str], previous: Part | None) -> Part:
         title, label = item.title, f" [{reference(item)}]"
@@ -148,25 +166,26 @@ class Overview:
             names = list(dict.fromkeys(problem.cluster for problem in item.problems if problem.cluster))
             title = f"{listed(names, 2)}: {title}" if names else title
         short = [*heading, *wrap(title, f"{number:>2}. ", limit=1, suffix=label)]
-        start = [*heading, *wrap(title, f"{number:>2}. ", limit=2, suffix=label)]
+        start = [*heading, *wrap(title, f"{number:>2}. ", limit=3, suffix=label)]
         finding = item.problems[0].findings[0]
         observed = ": ".join(filter(None, [finding.subject, finding.seen]))
         evidence = wrap(f"{finding.check}: {observed}", _INDENT, limit=3)
         fix = self._fix(item)
-        if number <= 3:
-            titles, fixes = (_ESSENTIAL if number == 1 else _TOP_FIXES), _TOP_FIXES
-        else:
-            titles = _NEXT_TITLES if number <= 7 else _TITLES
-            fixes = _NEXT_FIXES if number <= 5 else _OTHER_FIXES
-        return Part([(titles, short), (fixes, [*start, *fix]), (_EXTRAS, [*start, *evidence, *fix])], previous)
+        titles, fixes = _TITLES, _TOP_FIXES if number <= 3 else _OTHER_FIXES
+        if item.minor and number > 3:
+            titles = _OTHER_FIXES
+        versions = [(_ESSENTIAL, short)] if number == 1 else []
+        versions += [(titles, start), (fixes, [*start, *fix]), (_EXTRAS, [*start, *evidence, *fix])]
+        return Part(versions, previous)
 
     def _fix(self, item: TodoItem) -> list[str]:
         """Returns the commands for the first problem of an entry if they are short, and otherwise its remedy."""
         fix_command = commands.command("k8sha fix {}", reference(item)) + self.arguments
         problem, count = item.problems[0], len(item.problems)
-        if problem.fix:
+        warnings = fix_text.warnings(problem.fix) if problem.fix else []
+        if problem.fix and not (warnings and count > 1):
             target = Target.of(self.model, problem.cluster)
-            if warnings := fix_text.warnings(problem.fix):
+            if warnings:
                 text = f"fix: {problem.fix.summary} {warnings[0]}."
                 return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
             shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]
@@ -180,12 +199,13 @@ class Overview:
                 and all(map(can_be_printed, shown_commands))
             ):
                 return [*description, *shown_commands]
-        if any(problem.fix for problem in item.problems):
-            return wrap(f"fix: {item.remedy}", _INDENT, limit=2, suffix=f" (patch: {fix_command})")
-        if not item.remedy:
+        if not (item.remedy or problem.remedy):
             return []
+        text = f"fix: {item.remedy}" if item.remedy else f"fix for {problem.object}: {problem.remedy}"
+        if any(problem.fix for problem in item.problems):
+            return wrap(text, _INDENT, limit=2, suffix=f" (patch: {fix_command})")
         explain = f" ({commands.command('k8sha explain {}', reference(item))}{self.arguments})"
-        return wrap(f"fix: {item.remedy}", _INDENT, limit=2, if_cut=explain)
+        return wrap(text, _INDENT, limit=2, if_cut=explain)
 
     def caveats(self, inconclusive_rows: int = 3) -> Iterator[Part]:
         """Yields what the list of problems cannot show: what was not checked, and what was left behind."""
@@ -201,6 +221,9 @@ class Overview:
             count = plural(sum(cluster.unjudged for cluster in unusable), "check")
             yield _status(f"could not use {names} ({count} not run): {unusable[0].problem}", 3)
         open_results = [result for result in model.results if is_open(result)]
+        if stopped := [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]:
+            yield _status(f"losses and drains were not rehearsed: {stopped[0].reason}", 3)
+            open_results = [result for result in open_results if result not in stopped]
         if rights := missing_rights.lines(model)[1:]:
             rest = f"and {len(rights) - 1} more; " if rights[1:] else ""
             yield _status(f"missing permission: {rights[0]}", suffix=f" ({rest}`k8sha rbac` prints the role)")

@@ -19,7 +19,7 @@ from pytest_k8sha.reports.model import ReportModel, severity_rank
 from pytest_k8sha.reports.problems import Consequence, Problem, TodoItem, problems, todo_list
 
 ENTRIES = 60
-"""The number of causes with an entry of their own. The problems of the others share one entry."""
+"""The number of entries that the page lists. The problems of the others share one entry."""
 ROWS = 25
 """The number of problems per entry that are HTML, and that the script shows before it offers more."""
 FINDINGS = 10
@@ -125,10 +125,10 @@ def todo_view(model: ReportModel, anchors: Mapping[str, str]) -> TodoView:
     """Builds the list. ``anchors`` has the HTML anchor of each check."""
     every = problems(model)
     items = todo_list(every)
-    entries = [
-        Entry(f"todo-{item.cause}", item.title, [Row(p, cut(p.object or p.title, 200)) for p in item.problems], item)
-        for item in items[:ENTRIES]
-    ]
+    entries = []
+    for item in items[:ENTRIES]:
+        rows = [Row(p, cut(p.title if item.add_on else p.object or p.title, 200)) for p in item.problems]
+        entries.append(Entry(f"todo-{item.id}", item.title, rows, item))
     further = [problem for item in items[ENTRIES:] for problem in item.problems]
     for anchor, title, members in (
         ("further-problems", "Problems with further causes", further),

@@ -215,7 +215,6 @@ def test_the_fixes_of_three_teams_in_reverse_order(proof: Proof) -> None:
 
 
 def _dns_findings(cluster: Cluster) -> list[Json]:
-    """A run skips the check on simulated nodes, although it only reads."""
     judge = Judge()
     cluster.snapshot.forget()
     cluster_dns.judge_places(cluster, judge)

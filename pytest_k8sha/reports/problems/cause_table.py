@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.problems.model import Consequence
@@ -65,6 +66,25 @@ class Cause(BaseModel):
     only_if: dict[str, str] = {}
     title_with: dict[str, _Title] = {}
     only_if_marked: tuple[str, ...] = ()
+    only_if_code: dict[str, str] = {}
+    stops: dict[str, str] = {}
+    purpose: Purpose | None = None
+
+
+FAILED_TEST = Cause(
+    name=f"{FALLBACK_PREFIX}test",
+    consequence=Consequence.BROKEN,
+    title="{object} {fails|fail}",
+    remedy="Read the test's message, and correct the cluster or the test.",
+)
+FAILED_DRILL = Cause(
+    name=f"{FALLBACK_PREFIX}drill",
+    consequence=Consequence.LOSS,
+    title="{object} failed",
+    remedy="Correct what the drill's report names as the cause, and run the drill again.",
+    cluster_wide=True,
+)
+_WITHOUT_CHECK = {cause.name: cause for cause in (FAILED_TEST, FAILED_DRILL)}
 
 
 @dataclass
@@ -114,7 +134,7 @@ class CauseTable:
                 claimed_rows.add(row)
             unknown = [name for name in cause.absorbs if name not in tables and name not in self.causes]
             errors += [f"{cause.name}.absorbs: there is no cause {name}" for name in unknown]
-            symptoms = (*cause.only_if, *cause.only_if_marked, *cause.title_with)
+            symptoms = (*cause.only_if, *cause.only_if_marked, *cause.only_if_code, *cause.title_with)
             unabsorbed = [name for name in symptoms if name not in cause.absorbs]
             errors += [f"{cause.name}: {name} is not in absorbs" for name in unabsorbed]
         if errors:
@@ -166,6 +186,11 @@ def cause_table() -> CauseTable:
     Invalid causes of a third-party system are logged and ignored: they must not cost a finished run its report.
     """
     return _cause_table(systems())
+
+
+def cause_named(name: str) -> Cause | None:
+    """Returns None for a cause that only a user's own check declares."""
+    return cause_table().causes.get(name) or _WITHOUT_CHECK.get(name)
 
 
 @cache

@@ -3,44 +3,36 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import LOG, UsageError
-from pytest_k8sha.core.model import ObjectRef, Severity
+from pytest_k8sha.core.model import PLATFORM, ObjectRef, Purpose, Severity
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender, foreign_clusters, identify, of_result
-from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
-from pytest_k8sha.reports.owners import namespace_of_ref
-from pytest_k8sha.reports.problems.cause_table import FALLBACK_PREFIX, Cause, CauseTable, cause_table
+from pytest_k8sha.reports.owners import Owners, namespace_of_ref
+from pytest_k8sha.reports.problems.cause_table import (
+    FAILED_DRILL,
+    FAILED_TEST,
+    FALLBACK_PREFIX,
+    Cause,
+    CauseTable,
+    cause_table,
+)
 from pytest_k8sha.reports.problems.combined_fix import combine
-from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
+from pytest_k8sha.reports.problems.model import Consequence, Problem
 from pytest_k8sha.reports.problems.objects import problem_object
-from pytest_k8sha.reports.problems.titles import title
+from pytest_k8sha.reports.problems.ranking import urgency
+from pytest_k8sha.reports.problems.titles import omission, title
 
 JOINED = 2
 """The maximum number of specific remedies that a problem lists, such as one for nodes and one for zones."""
 SEEN_IN_TITLE = 100
 """The maximum length of the observation in the title of a problem without a known cause."""
-
-_FAILED_TEST = Cause(
-    name=f"{FALLBACK_PREFIX}test",
-    consequence=Consequence.BROKEN,
-    title="{object} {fails|fail}",
-    remedy="Read the test's message, and correct the cluster or the test.",
-)
-_FAILED_DRILL = Cause(
-    name=f"{FALLBACK_PREFIX}drill",
-    consequence=Consequence.LOSS,
-    title="{object} failed",
-    remedy="Correct what the drill's report names as the cause, and run the drill again.",
-    cluster_wide=True,
-)
-_WITHOUT_CHECK = {cause.name: cause for cause in (_FAILED_TEST, _FAILED_DRILL)}
 
 
 class _Member(NamedTuple):
@@ -86,30 +78,29 @@ def problems(model: ReportModel) -> list[Problem]:
         groups[cause.name].members.append(member)
     order = {name: index for index, name in enumerate(cause_table().causes)}
     omitted = {id(r): r.failed_subjects - len(r.with_verdict(r.verdict) or [r]) for r in model.results if r.partly_kept}
-    unordered = [_problem(root, omitted) for groups in by_object.values() for root in _roots(groups, order)]
-    return sorted(unordered, key=_urgency)
+    purposes = {(r.cluster, str(f.object)): f.purpose for r in model.results for f in r.findings if f.purpose}
+    # Whoever selects teams or namespaces wants to see their problems one by one.
+    teams = {} if model.selection else {cluster.name: Owners.of(cluster.facts).teams for cluster in model.clusters}
+    unordered = []
+    for (cluster, name), groups in by_object.items():
+        for root in _roots(groups, order):
+            problem = _problem(root, omitted)
+            is_add_on = problem.team == PLATFORM == teams.get(cluster, {}).get(problem.namespace)
+            unordered.append(_rated(problem, root.cause, purposes.get((cluster, name)), is_add_on=is_add_on))
+    return sorted(unordered, key=urgency)
 
 
-def todo_list(selected: Iterable[Problem]) -> list[TodoItem]:
-    """Returns one entry for each cause of the problems that are not accepted, most urgent first."""
-    by_cause: dict[str, list[Problem]] = {}
-    for problem in sorted(selected, key=_urgency):
-        if not problem.accepted:
-            by_cause.setdefault(problem.cause, []).append(problem)
-    entries = [_entry(cause, group) for cause, group in by_cause.items()]
-    return sorted(entries, key=lambda entry: (*_urgency(entry.problems[0])[:3], -len(entry.problems), entry.cause))
-
-
-def _cause_by_name(name: str) -> Cause | None:
-    return cause_table().causes.get(name) or _WITHOUT_CHECK.get(name)
-
-
-def _urgency(problem: Problem) -> tuple[int, int, bool, int, str, str, str]:
-    """Orders by consequence, severity and extent. What affects the whole cluster has the largest extent."""
-    cause = _cause_by_name(problem.cause)
-    is_local = not (cause and (cause.cluster_wide or cause.object == "cluster"))
-    rank = severity_rank(problem.severity)
-    return problem.consequence, -rank, is_local, -len(problem.findings), problem.object, problem.cluster, problem.cause
+def _rated(problem: Problem, cause: Cause, purpose: Purpose | None, *, is_add_on: bool) -> Problem:
+    """Decides whether a problem is minor, and whether it stops something that many others depend on."""
+    purpose, consequence = cause.purpose or purpose, problem.consequence
+    is_low = 0 < severity_rank(problem.severity) < Severity.HIGH and not cause.cluster_wide
+    # Few add-ons serve the requests of users, and their only pod is replaced within minutes.
+    restarts = is_add_on and cause.name == "single-replica" and not (purpose or problem.variant)
+    if consequence is Consequence.HYGIENE or (consequence > Consequence.EXPOSED and (is_low or restarts)):
+        return replace(problem, minor=True, variant="", add_on=problem.namespace if is_add_on else "")
+    if purpose and consequence is not Consequence.EXPOSED and not cause.cluster_wide:
+        return replace(problem, purpose=purpose)
+    return problem
 
 
 def _classified(model: ReportModel) -> Iterator[tuple[ObjectRef, Cause, _Member]]:
@@ -119,12 +110,12 @@ def _classified(model: ReportModel) -> Iterator[tuple[ObjectRef, Cause, _Member]
     unbound: list[tuple[Cause, _Member]] = []
     for drill in () if model.selection else model.failed_drills:  # a drill belongs to no team or namespace
         for finding in of_result(drill, foreign=False):
-            yield legacy_findings.parse_ref(drill.nodeid), _FAILED_DRILL, _Member(0, finding, drill)
+            yield legacy_findings.parse_ref(drill.nodeid), FAILED_DRILL, _Member(0, finding, drill)
     for result in model.results:
         fallback, table = None, _table_for(result)
         for finding in of_result(result, foreign=result.cluster in foreign):
             if not result.check:
-                yield ObjectRef.for_name(result.nodeid, "Test"), _FAILED_TEST, _Member(0, finding, result)
+                yield ObjectRef.for_name(result.nodeid, "Test"), FAILED_TEST, _Member(0, finding, result)
                 continue
             cause, position = table.find(finding) or (fallback := fallback or _unknown_cause(result), 0)
             member = _Member(position, finding, result)
@@ -183,6 +174,8 @@ def _absorbs(cause: Cause, symptom: str, finding: Offender) -> bool:
     """Whether the first finding of a symptom meets the conditions of a cause."""
     if symptom in cause.only_if_marked and finding.symptom_of != cause.name:
         return False
+    if cause.only_if_code.get(symptom, finding.code) != finding.code:
+        return False
     return legacy_findings.meets(cause.only_if.get(symptom, ""), finding.seen)
 
 
@@ -193,15 +186,15 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     members = [member for group in groups for member in group.members]
     findings = tuple(member.finding for member in members)
     count = sum(omitted.pop(id(member.result), 0) for member in members) if omitted else 0
-    template = next((cause.title_with[g.cause.name] for g in groups if g.cause.name in cause.title_with), cause.title)
-    text = title(template, [root.ref])
+    variant = next((group.cause.name for group in groups if group.cause.name in cause.title_with), "")
+    text = title(cause.title_with.get(variant, cause.title), [root.ref])
     if cause.name.startswith(FALLBACK_PREFIX):
         text += _observation(lead)
     general_remedy = cause.remedy or result.remedy or lead.remedy
     return Problem(
         id=identify("", lead.cluster, str(root.ref), cause.name)[:8],
         cause=cause.name,
-        title=text + _omission(count),
+        title=text + omission(count),
         consequence=min(group.cause.consequence for group in groups),
         severity=max({finding.severity for finding in findings}, key=severity_rank),
         cluster=lead.cluster,
@@ -215,6 +208,7 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         general_remedy=general_remedy,
         omitted=count,
         ref=root.ref,
+        variant=variant,
     )
 
 
@@ -236,22 +230,3 @@ def _specific_remedy(root: _Group) -> str:
     members = [m for m in root.members if root.cause.parts or m.position == root.members[0].position]
     remedies = list(dict.fromkeys(member.finding.remedy for member in members if member.finding.remedy))
     return "; also ".join(remedies) if len(remedies) <= (1 if root.cause.parts else JOINED) else ""
-
-
-def _omission(count: int) -> str:
-    return f" (the record omits {plural(count, 'more finding')})" if count else ""
-
-
-def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
-    first = group[0]
-    if len(group) == 1:
-        return TodoItem(name, first.title, first.remedy, (first,))
-    cause = _cause_by_name(name)
-    template = cause.title if cause else f"{{object}} {{fails|fail}} {first.checks[0]}"
-    text = title(template, list({problem.object: problem.ref or problem.object for problem in group}.values()))
-    clusters = {problem.cluster for problem in group if problem.object != f"Cluster {problem.cluster}"}
-    if len(clusters) > 1:
-        text += f" ({len(clusters)} clusters)"
-    is_shared = all(problem.remedy == first.remedy for problem in group)
-    remedy = first.remedy if is_shared else first.general_remedy or first.remedy
-    return TodoItem(name, text + _omission(sum(problem.omitted for problem in group)), remedy, tuple(group))

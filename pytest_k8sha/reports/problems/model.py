@@ -1,4 +1,4 @@
-"""A problem is one object with one cause. The to-do list has one entry for each cause."""
+"""A problem is one object with one cause. An entry of the to-do list has the problems that are alike."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Fix
-    from pytest_k8sha.core.model import ObjectRef
+    from pytest_k8sha.core.model import ObjectRef, Purpose
     from pytest_k8sha.reports.findings import Offender
 
 
@@ -65,6 +65,21 @@ class Problem:
     """How many more findings its checks had than the record kept. Each is counted in one problem only."""
     ref: ObjectRef | None = field(default=None, compare=False)
     """``object`` as data."""
+    purpose: Purpose | None = None
+    """Set if the problem can stop the cluster DNS, an entry point or a database."""
+    minor: bool = False
+    """Whether it is neither an outage nor an exposure."""
+    add_on: str = ""
+    """For a minor problem of an add-on, its namespace."""
+    variant: str = ""
+    """The absorbed cause that its title names. Empty for a minor problem."""
+
+    @property
+    def entry(self) -> tuple[str, ...]:
+        """The key of its entry in the to-do list. Commands accept each prefix, joined with dots."""
+        if self.add_on:
+            return "add-on", self.add_on
+        return self.cause, self.purpose or ("minor" if self.minor else "other"), self.variant or "only"
 
     @property
     def checks(self) -> list[str]:
@@ -83,15 +98,32 @@ class Problem:
 
 @dataclass(frozen=True)
 class TodoItem:
-    """An entry of the to-do list: the problems with the same cause, in any namespace and cluster, worst first."""
+    """An entry of the to-do list: the problems with the same cause and urgency, in any namespace and cluster, or the
+    minor problems of an add-on. The worst comes first."""
 
     cause: str
-    """Also the id of the entry in commands and links."""
     title: str
     """The title of its only problem, or one that names the first objects and counts the others."""
     remedy: str
-    """A remedy that applies to all of its problems."""
+    """A remedy that applies to all of its problems. Empty if there is none."""
     problems: tuple[Problem, ...]
+    id: str = ""
+    """Selects the entry in commands and links. It is the cause, unless that has several entries."""
+
+    @property
+    def minor(self) -> bool:
+        return self.problems[0].minor
+
+    @property
+    def add_on(self) -> str:
+        return self.problems[0].add_on
+
+    @property
+    def heading(self) -> str:
+        """The heading under which the terminal lists it."""
+        if self.problems[0].purpose:
+            return "DNS, entry points and databases"
+        return "minor" if self.minor else self.consequence.label
 
     @property
     def consequence(self) -> Consequence:
@@ -103,7 +135,7 @@ class TodoItem:
 
     @property
     def why(self) -> str:
-        return self.problems[0].why
+        return "" if self.add_on else self.problems[0].why
 
     @property
     def checks(self) -> list[str]:

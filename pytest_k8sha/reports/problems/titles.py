@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import one_line, plural_of
-from pytest_k8sha.reports.labels import listed
+from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.legacy_findings import parse_ref
 
 if TYPE_CHECKING:
@@ -26,6 +26,11 @@ def title(template: str, objects: Sequence[ObjectRef | str]) -> str:
     names = listed(_names([parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]), NAMED)
     form = 1 if len(objects) == 1 else 2
     return one_line(_FIELD.sub(lambda match: names if match[1] is None else match[form], template))
+
+
+def omission(count: int) -> str:
+    """Returns the end of a title that counts the findings that the record lacks."""
+    return f" (the record omits {plural(count, 'more finding')})" if count else ""
 
 
 def _names(refs: Sequence[ObjectRef]) -> list[str]:

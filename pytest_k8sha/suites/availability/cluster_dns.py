@@ -95,9 +95,10 @@ def find(cluster: Cluster) -> NameServer:
         "Run two replicas with a topologySpreadConstraint on kubernetes.io/hostname, and restart the Deployment once."
     ),
     controls=control_sets.REDUNDANCY,
-    requires=["nodes:real", "nodes>=2"],
-    causes=[Cause("dns-not-redundant")],
+    requires=["nodes>=2"],
+    causes=[Cause("dns-not-redundant"), Cause("single-dns-pod", code="too-few-ready-pods:1")],
     reads=permissions.WORKLOADS,
+    on_copy="configuration",
 )
 def judge_places(cluster: Cluster, judge: Judge) -> None:
     """Checks that the cluster DNS has two ready pods, on two nodes, and in two zones if the cluster has zones."""
@@ -110,11 +111,13 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
         server.ref,
         seen=placement,
         rule="the cluster DNS has at least two ready pods",
-        remedy="kubectl -n kube-system scale deployment coredns --replicas=2",
+        remedy="run at least two ready replicas of the DNS server, on different nodes",
         cause=f"{len(server.ready)} ready pods",
         code=f"too-few-ready-pods:{len(server.ready)}",
         fix=_fix(cluster, server, "node") if len(server.ready) == 1 else None,
     )
+    if len(server.ready) < 2:
+        return
     judge.that(
         len(pod_nodes) >= 2,
         f"{server.subject} over nodes",

@@ -14,8 +14,6 @@ from pytest_k8sha.clusters.providers.local.nodes import connect
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import cluster_dns
 from tests.conftest import kept
 from tests.integration.commands import Home
 from tests.integration.setups.lab import Lab
@@ -106,10 +104,7 @@ def test_a_healthy_cluster_has_no_failure_and_its_fault_is_found(lab, client, na
     assert {check: failures(healthy[check]) for check in healthy if verdicts[check] == "failed"} == {}
     assert {check for check in healthy if verdicts[check] == "inconclusive"} == CONDITIONAL.get(name, set())
     assert {verdicts[check] for check in (ZONES, NODES, UPGRADE)} <= {"passed", "inconclusive"}
-    if name != "openshift":  # AVL-DNS-001 is selected only for real nodes, and does not know OpenShift's DNS
-        judge = Judge()
-        cluster_dns.judge_places(lab.cluster, judge)
-        assert [finding.verdict for finding in judge.findings] == ["passed"] * 3
+    assert verdicts["AVL-DNS-001"] == ("not evaluated" if name == "openshift" else "passed")  # it has another Service
 
     plant, expected = FAULTS[name]
     plant(client)

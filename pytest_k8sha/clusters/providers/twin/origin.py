@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
@@ -21,9 +22,14 @@ def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
     return annotated(namespace, {ANNOTATION: json.dumps({name: getattr(snapshot, name) for name in _FIELDS})})
 
 
+def annotation(namespaces: Iterable[Object]) -> str | None:
+    """Returns None unless these are the namespaces of a twin."""
+    return next((annotations_of(ns).get(ANNOTATION) for ns in namespaces if name_of(ns) == NAMESPACE), None)
+
+
 def restore(snapshot: ClusterSnapshot) -> bool:
     """If the snapshot was read from a twin, gives it the facts of the twin's source and returns True."""
-    text = next((annotations_of(ns).get(ANNOTATION) for ns in snapshot["namespaces"] if name_of(ns) == NAMESPACE), None)
+    text = annotation(snapshot["namespaces"])
     if not text:
         return False
     try:

@@ -1,0 +1,75 @@
+"""``k8sha check``: the read-only checks and the rehearsal, on the current context."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import click
+
+from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.check_selection import select
+from pytest_k8sha.cli.run_request import RunRequest
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.whatif.selection import WhatIf
+
+
+@click.command("check")
+@options.contexts
+@options.clusters
+@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. AVL-WIF is the rehearsal. Repeatable.")
+@options.teams
+@options.team_label
+@options.check_registry
+@options.results
+@options.debug
+def check(
+    *,
+    contexts: tuple[str, ...],
+    kubeconfig: Path | None,
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    skip: tuple[str, ...],
+    **values: Any,
+) -> None:
+    """Check a cluster that is in use, and list what to fix first. The cluster is only read.
+
+    Without options, it checks the current context. It runs every read-only check, and rehearses the loss of each zone
+    and node, and an upgrade, on a local copy. The exit codes are those of `k8sha run`.
+    """
+    if (cluster or fleet) and (contexts or kubeconfig):
+        raise UsageError(
+            "--context and --kubeconfig exclude --cluster and --fleet",
+            remedy="use --cluster NAME=context:CONTEXT,kubeconfig=FILE",
+        )
+    selection = select([], skip=options.split(skip))
+    if not (cluster or fleet):
+        cluster = _clusters(contexts, kubeconfig)
+    request = RunRequest(
+        cluster=cluster, fleet=fleet, impact="observe", plugin_options=WhatIf().pytest_options, **values
+    )
+    sys.exit(request.execute(selection)[0])
+
+
+def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
+    """Returns the value of ``--cluster`` for each context, and says which they are."""
+    from pytest_k8sha.clusters.kube import kubeconfig
+
+    values: dict[str, str] = {}
+    for context in [kubeconfig.load(file, name).name for name in dict.fromkeys(contexts or [""])]:
+        name = cluster_name(context)
+        if name in values or "," in f"{context}{file}":
+            problem = f"two contexts would be called {name}" if name in values else "a name or path has a comma"
+            raise UsageError(problem, value=context, remedy="list the clusters in a fleet file, and use --fleet")
+        values[name] = f"{name}=context:{context}" + (f",kubeconfig={file.absolute()}" if file else "")
+        console.note(f"checking the context {context}{'' if name == context else f' as {name}'}, read-only")
+    return tuple(values.values())
+
+
+def cluster_name(context: str) -> str:
+    """Returns a valid name for reports and exceptions. Drops the account, region or user that providers put first."""
+    last = context.rpartition("_")[2] if context.startswith("gke_") else re.split("[/@]", context)[-1]
+    name = re.sub("[^a-z0-9]+", "-", last.lower()).lstrip("-0123456789")
+    return name[:32].rstrip("-") or "cluster"

@@ -1,0 +1,39 @@
+"""Records with each failed finding whether its object is the cluster DNS, an entry point or a database."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.model import Verdict
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.model import Purpose
+    from pytest_k8sha.plugin.session import Session
+
+_LISTED_BY_INVENTORY = (("apps/v1", "ReplicaSet"), ("autoscaling/v2", "HorizontalPodAutoscaler"), ("v1", "LimitRange"))
+
+
+def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
+    """Sets ``purpose``, by which reports rank problems. Does nothing unless checks have listed the workloads."""
+    from pytest_k8sha.reports.legacy_findings import recorded_object
+
+    failed = [finding for finding in findings if finding["verdict"] == Verdict.FAILED]
+    with suppress(K8shaError):  # the checks report what cannot be read
+        cluster = session.fleet[name]
+        if not failed or any(cluster.snapshot.cached(*kind) is None for kind in _LISTED_BY_INVENTORY):
+            return
+        by_object = cluster.snapshot.derived(__name__, partial(_read, cluster))
+        for finding in failed:
+            if purpose := by_object.get(str(recorded_object(finding))):
+                finding["purpose"] = str(purpose)
+
+
+def _read(cluster: Cluster) -> dict[str, Purpose]:
+    from pytest_k8sha.rules.workloads import inventory
+    from pytest_k8sha.rules.workloads.purposes import purposes
+
+    return purposes(inventory.read(cluster)) | purposes(inventory.read(cluster, ["kube-system"]))

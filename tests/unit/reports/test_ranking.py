@@ -1,0 +1,122 @@
+"""The to-do list starts with what stops the most, and folds the minor problems of add-ons."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from pytest_k8sha.reports import problem_lookup
+from pytest_k8sha.reports.model import ClusterView, ReportModel, Selection
+from pytest_k8sha.reports.problems import problems, todo_list
+from pytest_k8sha.reports.terminal import Overview
+from tests.unit.reports.test_problems import failed, finding
+
+TEAMS = {"shop": "shop", "monitoring": "platform", "ingress": "platform"}
+DATABASE, INGRESS, GRAFANA = "StatefulSet shop/db", "Deployment ingress/nginx", "Deployment monitoring/grafana"
+
+
+def of(subject, code, purpose=None, **fields):
+    kind, namespace, name = re.split("[ /]", subject)
+    ref = {"kind": kind, "namespace": namespace, "name": name}
+    return finding(subject, code, object=ref, purpose=purpose, team=TEAMS[namespace], **fields)
+
+
+def single(*findings):
+    return failed("AVL-WRK-001", *findings)
+
+
+def model_of(*results):
+    return ReportModel(list(results), [ClusterView("prod", list(results), {"teams": TEAMS})], [], [])
+
+
+def listed(*results):
+    return {entry.id: [p.object for p in entry.problems] for entry in todo_list(problems(model_of(*results)))}
+
+
+def test_dns_entry_points_and_databases_come_before_exposures_and_other_outages():
+    entries = listed(
+        single(
+            of("Deployment shop/web", "single-replica"),
+            of(DATABASE, "single-replica", "database"),
+            of(INGRESS, "single-replica", "entry-point"),
+        ),
+        failed("AVL-WRK-003", of(DATABASE, "missing-prestop", "database"), severity="medium"),
+        failed("TEN-POD-006", finding("Namespace shop")),
+        failed("AVL-DNS-001", finding("Service kube-system/kube-dns", "too-few-ready-pods:1")),
+    )
+    assert list(entries) == [
+        "single-dns-pod",
+        "single-replica.entry-point",
+        "single-replica.database",
+        "no-pod-security",
+        "single-replica.other",
+        "no-graceful-shutdown",
+    ]
+
+
+@pytest.mark.parametrize(("code", "count"), [("volume-topology", 1), ("node-affinity", 2)])
+def test_a_single_replica_and_its_zonal_volume_are_one_problem_with_the_same_id(code, count):
+    alone = single(of(DATABASE, "single-replica"))
+    found = problems(model_of(alone, failed("AVL-WIF-001", of(DATABASE, code))))
+    assert len(found) == count
+    assert problems(model_of(alone))[0].id in {problem.id for problem in found}
+
+
+def test_only_minor_problems_of_an_add_on_are_folded():
+    results = [
+        single(of(GRAFANA, "single-replica"), of("StatefulSet monitoring/loki", "single-replica")),
+        failed("AVL-WIF-001", of("StatefulSet monitoring/loki", "volume-topology")),
+        failed("AVL-PRB-001", of(GRAFANA, "missing-probe"), of(DATABASE, "missing-probe"), severity="medium"),
+        failed("AVL-PDB-002", of(INGRESS, "blocks-eviction")),
+    ]
+    assert listed(*results) == {
+        "single-replica": ["StatefulSet monitoring/loki"],
+        "blocks-drain": [INGRESS],
+        "missing-probes": [DATABASE],
+        "add-on.monitoring": [GRAFANA, GRAFANA],
+    }
+    selected = model_of(*results)
+    selected.selection = Selection.of([], ["monitoring"])
+    assert not any(problem.add_on for problem in problems(selected))
+
+
+def test_the_id_of_an_entry_selects_its_problems():
+    found = problems(
+        model_of(
+            single(*(of(name, "single-replica", "database") for name in (DATABASE, "StatefulSet shop/queue"))),
+            failed("AVL-WIF-001", of(DATABASE, "volume-topology")),
+            failed("AVL-PRB-001", of(GRAFANA, "missing-probe"), severity="medium"),
+        )
+    )
+    entries = todo_list(found)
+    assert len(entries) == 3
+    for entry in entries:
+        assert problem_lookup.matching(entry.id, found) == list(entry.problems)
+
+
+def test_an_entry_has_no_remedy_that_is_wrong_for_a_member():
+    findings = [of(f"Deployment shop/{name}", "other", remedy=f"remedy of {name}") for name in "ab"]
+    model = model_of(failed("AVL-WRK-005", *findings, remedy="the remedy of the check"))
+    (entry,) = todo_list(problems(model))
+    assert entry.remedy == ""
+    assert "    fix for Deployment shop/a: remedy of a" in Overview(model).lines()
+
+
+@pytest.mark.parametrize("rows", [12, 20, 45])
+def test_each_problem_is_listed_or_counted(rows):
+    urgent = [failed(f"APP-OUT-{number:03}", of(DATABASE, "")) for number in range(14)]
+    minor = failed("AVL-PRB-001", of(GRAFANA, "missing-probe"), of(DATABASE, "missing-probe"), severity="medium")
+    lines = Overview(model_of(*urgent, minor)).lines(rows)
+    shown = sum(bool(re.match(r"[ 1]\d\. ", line)) for line in lines)
+    (footer,) = [line for line in lines if line.endswith(": k8sha findings")]
+    assert 1 <= shown <= 10
+    assert list(map(int, re.findall(r"\d+ ", footer))) == [14 - shown, 2]
+
+
+def test_a_rehearsal_that_could_not_start_has_its_own_line():
+    other = failed("AVL-API-001", verdict="inconclusive", reason="no route")
+    copy = failed("AVL-WIF-001", verdict="inconclusive", reason="etcd is not installed")
+    text = "\n".join(Overview(model_of(other, copy)).lines())
+    assert "no route" in text
+    assert "etcd is not installed" in text
