@@ -23,7 +23,7 @@ from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, No
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import at_once
-from pytest_k8sha.plugin import logs, teams
+from pytest_k8sha.plugin import logs, teams, twin_checks
 from pytest_k8sha.plugin.readiness import Readiness
 from pytest_k8sha.plugin.session import PROBE_IMAGE, Session
 from pytest_k8sha.suites.undo_handlers import WAYS
@@ -202,6 +202,8 @@ def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
                 session.progress.say(note)
         if session.checks or session.options.filtered:
             teams.discover(session, cluster, order.tenants, ready)
+            if twin_checks.is_twin_context(cluster):
+                ready.facts[twin_checks.IS_TWIN] = True
     except K8shaError as error:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem
