@@ -110,8 +110,8 @@ def _write_kubeconfig(path: Path, context_name: str | None, role: dict[str, Any]
     from pytest_k8sha.clusters.kube import kubeconfig
 
     name, context = role["metadata"]["name"], kubeconfig.load(None, context_name)
-    if not re.fullmatch(r"k8sha[a-z0-9-]{0,57}[a-z0-9]", name):
-        raise UsageError("the login needs a DNS label that begins with k8sha", value=name, remedy="--name k8sha-audit")
+    if not re.fullmatch(r"k8sha-[a-z0-9-]{0,56}[a-z0-9]", name):
+        raise UsageError("the login needs a DNS label that begins with k8sha-", value=name, remedy="--name k8sha-audit")
     try:
         path.touch(mode=0o600, exist_ok=False)
     except OSError as error:

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.rules.tenancy import bound_personas
 from pytest_k8sha.rules.tenancy.namespace_owners import PROGRAM, Evidence, Object, platform_namespaces
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, FOR_USERS, subject_name
-from pytest_k8sha.rules.workloads.namespaces import OWN_PREFIX
+from pytest_k8sha.rules.workloads.namespaces import has_own_name
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -34,7 +34,7 @@ def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
 
 
 def _read(cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]) -> tuple[dict[str, float], set[str]]:
-    own = {name for name in names if name.startswith(OWN_PREFIX)}
+    own = set(filter(has_own_name, names))
     roles = cluster.snapshot.current(API_VERSION, "ClusterRole") if own else []
     read_only = {name_of(role) for role in roles if all(map(_is_read_only, role.get("rules") or ()))}
     add_on_accounts: set[tuple[str, ...]] = set()

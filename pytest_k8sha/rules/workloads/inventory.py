@@ -12,7 +12,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import owners
 from pytest_k8sha.rules.workloads.budget_arithmetic import selected_replicas
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, age, is_ready
-from pytest_k8sha.rules.workloads.namespaces import OWN_PREFIX, is_managed
+from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_managed
 from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
 
@@ -187,7 +187,7 @@ def is_judged(namespace: str, chosen: Collection[str]) -> bool:
     and k8sha's own namespaces."""
     if chosen:
         return namespace in chosen
-    return not (namespace in SYSTEM or is_managed(namespace) or namespace.startswith(OWN_PREFIX))
+    return not (namespace in SYSTEM or is_managed(namespace) or has_own_name(namespace))
 
 
 def _usable(node: dict[str, Any]) -> bool:

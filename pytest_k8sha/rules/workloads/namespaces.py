@@ -7,8 +7,6 @@ from functools import cache
 from pytest_k8sha.core.registry import ExtensionPoint, systems
 
 MANAGED_NAMESPACES: ExtensionPoint[str] = ExtensionPoint("AddOn.managed_namespaces", str)
-OWN_PREFIX = "k8sha"
-"""How the namespaces of a run, of `k8sha install` and of a read-only login begin. A tenant can choose it too."""
 
 
 @cache
@@ -27,6 +25,11 @@ def is_managed(namespace: str) -> bool:
     """Whether a cloud provider or distribution manages a namespace and its contents, and reverts changes by users."""
     names, prefixes = _managed()
     return namespace in names or namespace.startswith(prefixes)
+
+
+def has_own_name(namespace: str) -> bool:
+    """Whether it is named like those of a run, of `k8sha install` or of a read-only login. A tenant's can be too."""
+    return namespace.partition("-")[0] == "k8sha"
 
 
 def is_system(namespace: str) -> bool:

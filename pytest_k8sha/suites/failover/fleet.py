@@ -15,7 +15,8 @@ from pytest_k8sha.disaster_recovery.multicluster import overview, table
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.namespaces import OWN_PREFIX
+
+_OWN_ACCOUNTS = ("system:serviceaccount:k8sha:", "system:serviceaccount:k8sha-")
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
@@ -168,7 +169,7 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, ""):
         user = status.short_lived_user
-        if user and (len(fleet_state.sights) == 1 or user.startswith(f"system:serviceaccount:{OWN_PREFIX}")):
+        if user and (len(fleet_state.sights) == 1 or user.startswith(_OWN_ACCOUNTS)):
             judge.skip(_subject(status), "this run uses a token that was issued for at most a day")
             continue
         if status.ends is None:

@@ -126,6 +126,7 @@ def test_our_own_login_is_no_tenant_and_a_tenant_with_our_role_still_is() -> Non
     teams, tenants = owners(namespace("k8sha"), namespace("shop"), OUR_ROLE, grant)
     assert (teams["k8sha"], tenants) == ("platform", {"shop"})
     assert not is_judged("k8sha", ())
+    assert is_judged("k8shared", ())
 
 
 @pytest.mark.parametrize(
