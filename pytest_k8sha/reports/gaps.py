@@ -67,7 +67,8 @@ def details(model: ReportModel) -> Iterator[str]:
         for reason, results in groups:
             yield from wrap(reason, f"{len(results):>5}  ")
             yield from wrap(", ".join(dict.fromkeys(_name(result, model) for result in results)), " " * 9)
-    if partial := partly_checked(model):
+    with_subjects = [result for result in model.with_verdict(Verdict.INCONCLUSIVE) if result.findings[1:]]
+    if partial := [*partly_checked(model), *with_subjects]:
         yield "partial (these checks have no verdict for some subjects):"
     for result in partial:
         yield from wrap(f"{_name(result, model)} {result.verdict}", "  ")

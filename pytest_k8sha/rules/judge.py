@@ -60,12 +60,14 @@ class Judge:
                 finding = replace(finding, rule=rule, remedy=remedy, namespace=finding.namespace or self.namespace)
             else:  # a record keeps many of these, and needs little of each
                 name = finding.name if finding.verdict is Verdict.INCONCLUSIVE else ""
+                # The values in a code may name other teams, and only a failure needs them for its identity.
+                code = finding.code.partition(":")[0] if finding.is_inconclusive else finding.code
                 finding = Finding(
                     finding.subject,
                     finding.verdict,
                     finding.seen,
                     name=name,
-                    code=finding.code if finding.verdict is Verdict.NOT_EVALUATED else "",
+                    code="" if finding.is_passed else code,
                     object=finding.object,
                     related=finding.related,
                 )

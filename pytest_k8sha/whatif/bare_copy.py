@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
-from pytest_k8sha.clusters.kube.objects import group_of, name_of, owner_of
+from pytest_k8sha.clusters.kube.objects import group_of, is_terminated, name_of, owner_of
 from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
@@ -26,6 +26,7 @@ from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import Faults
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.replicas import Source
@@ -96,12 +97,20 @@ def start(source: Source, journal: Journal) -> Iterator[tuple[Placement, Faults]
                 faults.kill(component)
             _load(store, snapshot)
             store.put("pods", placement.original_pods(source.replicas))
+            store.put("pods", _finished_pods(source))
             faults.start(APISERVER)
             eventually(lambda: client.get("/readyz"), what="the copy is ready", timeout=TIMEOUT, interval=0.02)
             faults.start(SCHEDULER)
             placement.open()
             with closing(placement):
                 yield placement, faults
+
+
+def _finished_pods(source: Source) -> Iterator[Object]:
+    """A budget without an integer ``minAvailable`` needs the scale of their owners too. The scheduler ignores them."""
+    for number, pod in enumerate(filter(is_terminated, source.snapshot["pods"])):
+        if any(not isinstance(b["spec"].get("minAvailable"), int) for b in source.inventory.budgets_of_pod(pod)):
+            yield stripped_objects.pod(pod, f"k8sha-finished-{number}") | {"status": {"phase": pod["status"]["phase"]}}
 
 
 def _load(store: Store, snapshot: ClusterSnapshot) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
@@ -12,13 +13,14 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads import budgets
 from pytest_k8sha.rules.workloads.budget_arithmetic import bound_field
+from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome, Scenario
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.whatif.replicas import Replica
+    from pytest_k8sha.whatif.replicas import Replica, Source
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 
 _CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
@@ -49,7 +51,8 @@ class Drain:
                 self._drain(node)
                 self._cordon()
                 self._replace()
-        return Outcome(self._scenario, self._state.effects(), list(self._blockers.values()))
+        blockers = [*self._blockers.values(), *autoscaler_blockers(self._state.source, self._scenario)]
+        return Outcome(self._scenario, self._state.effects(), blockers)
 
     def _cordon(self, *nodes: str) -> None:
         """Uncordons the nodes that it cordoned before."""
@@ -109,7 +112,8 @@ class Drain:
             status = obj.get("status") or {}
             observed = status.get("observedGeneration", 0) >= obj["metadata"].get("generation", 0)
             counted = status.get("currentHealthy") == healthy and not status.get("disruptedPods")
-            return (observed and counted) or bool(_sync_error(obj))
+            error = _sync_error(obj)  # that of the source is redacted, so the controller of the copy replaces it
+            return error != _sync_error(budget) if error else bool(observed and counted)
 
         return eventually(
             read,
@@ -124,7 +128,8 @@ class Drain:
         budget, *overlapping = self._budgets[replica]
         name, status, state = Subject(budget), current["status"], self._state
         related = tuple(workload.ref for workload in state.source.inventory.selected_by(budget))
-        blocker = partial(Blocker, name, node, related=related, field=bound_field(budget))
+        refused = replica.workload, state.source.ready[replica.workload]
+        blocker = partial(Blocker, name, node, related=related, field=bound_field(budget), refused=refused)
         if overlapping:
             text = f"{name_of(overlapping[0])} selects the same pods, and a pod with two budgets cannot be evicted"
             return blocker(Cause("overlapping-budgets", text), field="spec.selector")
@@ -140,10 +145,25 @@ class Drain:
         is_healthy = status["desiredHealthy"] >= status["expectedPods"]
         cause = Cause("eviction-blocked" if is_healthy else "unhealthy-pods", counts)
         if is_healthy and (handling := budgets.drain_handling(state.source.inventory, budget)):
-            return blocker(cause, handling, handled=True)
+            return blocker(cause, f"it refuses an eviction on the copy, but {handling}", handled=True)
         owner = owner_of(budget) if state.source.ready[replica.workload] > 1 else {}
         unless = f"the operator of {owner['kind']} {owner['name']} moves the pod first" if owner else ""
         return blocker(cause, unless)
+
+
+def autoscaler_blockers(source: Source, scenario: Scenario) -> list[Blocker]:
+    """The pods that a node autoscaler does not evict. It replaces its own nodes in an upgrade, but a drain may be that
+    of kubectl. A pod that is no replica of a workload, such as that of a Job, is only named."""
+    blockers: dict[tuple[str, bool], Blocker] = {}
+    replicas = (replica for node in scenario.nodes for replica in source.by_node[node])
+    for replica, autoscaler in product(replicas, NodeAutoscalers(source.inventory).by_name.values()):
+        for finding in autoscaler.pod_blockers(replica.owner, [replica.pod]):
+            handled = not (finding.is_failed and replica.workload)
+            unless = finding.seen if handled else "kubectl drains the nodes" if scenario.action == "drain" else ""
+            cause, owner = Cause("autoscaler-blocked", finding.seen, remedy=finding.remedy), replica.owner
+            blocker = Blocker(owner, replica.node, cause, unless, handled, refused=(owner, source.ready[owner]))
+            blockers.setdefault((owner, handled), blocker)
+    return list(blockers.values())
 
 
 def _sync_error(budget: Object) -> str:

@@ -10,30 +10,33 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pytest_k8sha.core.finding import Subject, ref_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import verdicts
-from pytest_k8sha.whatif.outcomes import CAPACITY, Effect, Outcome
+from pytest_k8sha.whatif.outcomes import CAPACITY, Blocker, Effect, Outcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 _CONTROL_PLANE = Subject(ObjectRef.for_name("control plane"))
 _NODE_CAPACITY = Subject(ObjectRef.for_name("node capacity"))
-_SPARE_NODES = "add nodes that the pods can use, spread over the zones"
-_REMEDIES = {
-    CAPACITY: f"{_SPARE_NODES}; or lower the requests of pods that use less than they request",
+REMEDIES = {
+    CAPACITY: "add nodes that the pods can use, spread over the zones; or lower requests that exceed the real usage",
     verdicts.COLOCATED: "if a node selector, pod affinity or a shared ReadWriteOnce volume keeps the replicas "
     "together, change that first, or new pods stay Pending; then add topologySpreadConstraints for nodes and zones "
     "to the pod template (see AVL-SPR-001)",
-    "budget-not-counted": "set spec.minAvailable to a number, which needs no scale subresource, and remove "
-    "spec.maxUnavailable",
+    "budget-not-counted": "exclude the pods of Jobs from spec.selector, if it selects any; otherwise set "
+    "spec.minAvailable to a number, which needs no scale subresource, and remove spec.maxUnavailable",
     "control-plane": "run three control plane nodes and three etcd members, each in a different zone, and repair "
     "those that are not ready",
-    "eviction-blocked": "run more replicas than the budget requires, and do not use maxUnavailable: 0 or "
-    "minAvailable: 100% (see AVL-PDB-002)",
+    "eviction-blocked": "set spec.maxUnavailable: 1, and remove spec.minAvailable. A single replica is then down "
+    "during a drain; one that keeps data needs replication with failover to avoid that",
+    "host-port": "add nodes on which its host port is free, or replace the host port with a Service",
     "missing-reference": "restore the missing object or key before any pod of the workload is deleted",
     "no-controller": "run the pod from a Deployment or StatefulSet",
+    "node-affinity": "add nodes in several zones that match its nodeSelector, node affinity and tolerations",
     "node-name": "replace nodeName with a nodeSelector that several nodes match",
     "ordered-start": "repair the pod that is not ready before any other pod of the StatefulSet is deleted",
     "overlapping-budgets": "keep only one PodDisruptionBudget for these pods",
+    "pod-affinity": "spread the pods that its pod affinity selects over nodes and zones, or make the rule preferred",
+    "pod-anti-affinity": "add nodes or zones, whichever the rule's topologyKey names, or make the rule preferred",
     "quota": "raise the quota to at least the current usage",
     "rejected": "resolve the reason that admission gives before any pod of the workload is deleted",
     "replacement-not-ready": "resolve the cause that keeps the new pod from running; do not remove the budget, since "
@@ -45,8 +48,8 @@ _REMEDIES = {
     "count, and keep minDomains below the number of domains",
     "unhealthy-pods": "repair the pods that are not ready before you drain",
     "unschedulable": "resolve the reason that the scheduler gives before any pod of the workload is deleted",
-    "volume-topology": "replicate the data to other zones, in the application or with a regional storage class; do "
-    "not delete a claim to move a pod, since that can delete its data",
+    "volume-topology": "set up replication to another zone with automatic failover, or use a regional storage class. "
+    "More replicas alone do not copy the data, and deleting a claim to move a pod can delete it",
     "webhook-unavailable": "spread the replicas of the webhook over nodes and zones, and exclude its own namespace "
     "with a namespaceSelector",
 }
@@ -61,6 +64,7 @@ class _Problem(NamedTuple):
     """The lowest is the worst."""
     related: tuple[ObjectRef, ...] = ()
     field: str = ""
+    remedy: str = ""
 
 
 def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str], namespaces: Collection[str]) -> None:
@@ -73,37 +77,26 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
 
     groups: defaultdict[tuple[str, Verdict, str], list[_Problem]] = defaultdict(list)
     effects = [(outcome, e) for outcome in outcomes for e in outcome.effects.values() if is_selected(e.workload)]
-    scenarios = []
+    scenarios, rows = [], [_effect_row(outcome, effect) for outcome, effect in effects]
     for outcome in outcomes:
         problems = sorted(_problems(outcome, is_selected), key=lambda p: (p.verdict is not Verdict.FAILED, p.rank))
         scenarios.append(_scenario_row(outcome, problems))
         for problem in problems:
             groups[problem[:3]].append(problem)
-        for blocker in outcome.blockers:
-            if blocker.handled and is_selected(blocker.subject):
-                judge.skip(
-                    blocker.subject,
-                    f"it refuses an eviction on the copy, but {blocker.condition}",
-                    related=blocker.related,
-                )
+        for blocker in (blocker for blocker in outcome.blockers if is_selected(blocker.subject)):
+            if blocker.handled:
+                judge.skip(blocker.subject, blocker.condition, code=blocker.cause.code, related=blocker.related)
+            elif blocker.refused[0]:
+                rows.append(_blocker_row(outcome, blocker))
     for (subject, verdict, code), problems in groups.items():
         first = min(problems, key=lambda problem: problem.rank)
-        text = _observation(subject, first.sentence) + (
-            f" (worst of {len(problems)} scenarios)" if problems[1:] else ""
-        )
+        worst_of = f" (worst of {len(problems)} scenarios)" if problems[1:] else ""
+        text = _observation(subject, first.sentence) + worst_of
         if verdict is Verdict.FAILED:
-            remedy, namespace = _REMEDIES.get(code, _SPARE_NODES), _namespace(subject)
-            judge.bad(
-                subject,
-                seen=text,
-                code=code,
-                remedy=remedy,
-                namespace=namespace,
-                related=first.related,
-                field=first.field,
-            )
+            remedy, owner = first.remedy or REMEDIES.get(code, ""), judge.within(_namespace(subject))
+            owner.bad(subject, seen=text, code=code, remedy=remedy, related=first.related, field=first.field)
         else:
-            judge.unsure(subject, text, related=first.related)
+            judge.unsure(subject, text, code=code, related=first.related)
     worst = {e.workload: (o, e) for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))}
     for workload in sorted({*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}):
         text = _observation(workload, verdicts.describe(*worst[workload])) if workload in worst else "it loses no pod"
@@ -111,7 +104,7 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
             _report_preemption_risk(judge, workload, risks)
         else:
             judge.ok(workload, text)
-    judge.table("whatif", [_effect_row(outcome, effect) for outcome, effect in effects])
+    judge.table("whatif", rows)
     judge.table("whatif scenarios", scenarios)
 
 
@@ -134,12 +127,15 @@ def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[
         if not blocker.handled and is_selected(blocker.subject):
             verdict = Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED
             sentence = verdicts.describe_blocker(outcome.scenario, blocker)
-            yield _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1, blocker.related, blocker.field)
+            details = blocker.related, blocker.field, blocker.cause.remedy
+            yield _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1, *details)
     effects = [effect for effect in outcome.effects.values() if is_selected(effect.workload)]
     for effect in effects:
         if (verdict := verdicts.verdict_of(effect)) is not Verdict.PASSED:
             sentence, rank = verdicts.describe(outcome, effect), (effect.after + 0.01) / effect.before
-            yield _Problem(effect.workload, verdict, verdicts.code_of(effect), sentence, rank)
+            code = verdicts.code_of(effect)
+            remedy = effect.cause.remedy if effect.cause and effect.cause.code == code else ""
+            yield _Problem(effect.workload, verdict, code, sentence, rank, remedy=remedy)
     is_affected = any(e.order_dependent or (e.cause and e.cause.code == CAPACITY) for e in effects)
     if is_affected and (shortage := outcome.shortage):
         verdict = Verdict.INCONCLUSIVE if shortage.mitigation else Verdict.FAILED
@@ -175,6 +171,16 @@ def _effect_row(outcome: Outcome, effect: Effect) -> dict[str, Any]:
         "after": effect.after,
         "verdict": str(verdicts.verdict_of(effect)),
         "reason": f"it {verdicts.consequence(effect)}{webhooks}",
+        "blocker": "",
+    }
+
+
+def _blocker_row(outcome: Outcome, blocker: Blocker) -> dict[str, Any]:
+    name, ready = blocker.refused
+    return _effect_row(outcome, outcome.effects.get(name) or Effect(name, ready, ready, ready)) | {
+        "verdict": str(Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED),
+        "reason": verdicts.describe_blocker(outcome.scenario, blocker),
+        "blocker": str(blocker.subject),
     }
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.rules.workloads import taints
-from pytest_k8sha.whatif.outcomes import Cause, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import FENCING, Cause, Outcome, Scenario
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Replica
@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 
 _NO_SCHEDULE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
 _NO_EXECUTE = {**_NO_SCHEDULE, "effect": "NoExecute"}
-_FENCING = "the lost node is deleted or tainted out-of-service"
 _NOT_EVICTED = Cause("tolerates-lost-node", "its pods tolerate an unreachable node without a time limit")
 
 
@@ -33,10 +32,10 @@ def lose(state: Rescheduling, scenario: Scenario) -> Outcome:
     effects, paused = state.effects(), _zones_without_eviction(state)
     for replica in replicas:
         effect = effects.get(replica.workload)
-        if effect and replica not in state.missing and _FENCING not in effect.conditions:
+        if effect and replica not in state.missing and FENCING not in effect.conditions:
             is_exclusive = replica.controller == "StatefulSet" or state.source.has_attached_volume(replica)
             if is_exclusive or state.source.zone_of(replica.node) in paused:
-                effect.conditions.append(_FENCING)
+                effect.conditions.append(FENCING)
     uncertainty = "" if outage else control_plane.uncertainty(state.lost)
     if uncertainty and control_plane.loses_majority(state.lost):
         for effect in effects.values():

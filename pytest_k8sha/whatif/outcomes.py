@@ -9,6 +9,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
 
 CAPACITY = "insufficient-capacity"
+FENCING = "the lost node is deleted or tainted out-of-service"
 
 
 @dataclass(frozen=True)
@@ -34,6 +35,8 @@ class Cause:
     text: str
     resources: tuple[str, ...] = ()
     """With `CAPACITY`, the resources that the nodes lack."""
+    remedy: str = ""
+    """Replaces the remedy of its code."""
 
 
 @dataclass
@@ -71,13 +74,15 @@ class Blocker:
     condition: str = ""
     """What may let the drain continue in the source cluster."""
     handled: bool = False
-    """Whether ``condition`` is the documented behaviour of the budget's operator."""
+    """Whether the drain continues, as with a budget whose operator moves the pods. ``condition`` then says why."""
     workload: str = ""
     """The workload whose replacement the budget waits for."""
     related: tuple[ObjectRef, ...] = ()
     """The workloads that the budget selects."""
     field: str = ""
     """The field of the budget that causes it."""
+    refused: tuple[str, int] = ("", 0)
+    """The workload whose pod is not evicted, and its ready replicas."""
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.kube.objects import is_ready, is_terminated, name_of
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import stripped_objects
@@ -54,7 +54,8 @@ class Placement:
         actual: set[tuple[str, str, bool]] = set()
 
         def collect(page: list[Object]) -> None:
-            actual.update((name_of(pod), pod["spec"].get("nodeName", ""), is_ready(pod)) for pod in page)
+            running = itertools.filterfalse(is_terminated, page)
+            actual.update((name_of(pod), pod["spec"].get("nodeName", ""), is_ready(pod)) for pod in running)
             page.clear()
 
         pods = self.client.resource("v1", "Pod")

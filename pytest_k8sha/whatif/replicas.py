@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.kube.objects import (
     value_at,
 )
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import (
     node_affinity,
     node_bound_pods,
@@ -71,6 +72,14 @@ class Replica:
     def claims(self) -> tuple[str, ...]:
         volumes = self.pod["spec"].get("volumes") or []
         return tuple(filter(None, (value_at(volume, "persistentVolumeClaim.claimName") for volume in volumes)))
+
+    @cached_property
+    def owner(self) -> str:
+        """Its workload or controller, or else the pod itself, as a `Subject`."""
+        if self.workload or self.controller in {"", "Node"}:
+            return self.workload or Subject(self.pod)
+        owner = owner_of(self.pod)
+        return Subject(ObjectRef(self.controller, owner["name"], self.namespace, owner["apiVersion"]))
 
     @property
     def priority(self) -> int:
@@ -173,7 +182,7 @@ class Source:
         return False
 
     def zone_of(self, node: str) -> str:
-        return labels_of(self.nodes[node]).get(ZONE, "")
+        return labels_of(self.nodes.get(node, {})).get(ZONE, "")
 
 
 def accepts(node: Object, *constraints: Object) -> bool:

@@ -6,6 +6,8 @@ import re
 from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.rules.workloads import node_affinity
+from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
 if TYPE_CHECKING:
@@ -30,7 +32,11 @@ def explain(source: Source, replica: Replica, message: str, unavailable: Abstrac
     if "persistentvolumeclaim" in message.lower():
         return Cause("unschedulable", f"the scheduler reports: {message.partition(': ')[2].rstrip('.')}")
     if source.matching(constraints[0]) <= unavailable:
-        return Cause("node-affinity", "no other node matches its node selector, node affinity and tolerations")
+        pin = node_affinity.only_value(constraints[0], {ZONE, HOST, node_affinity.NODE_NAME})
+        remedy = f"let its nodeSelector and required node affinity allow more than {pin}"
+        remedy += ", after replicating the data of its volumes, with failover" if constraints[1:] else ""
+        text = "no other node matches its node selector, node affinity and tolerations"
+        return Cause("node-affinity", text, remedy=remedy if pin else "")
     if source.matching(*constraints) <= unavailable:
         return Cause("volume-topology", _volume_location(source, replica))
     lacking = {"CPU" if name == "cpu" else name for name in re.findall(r"Insufficient ([\w./-]*\w)", message)}

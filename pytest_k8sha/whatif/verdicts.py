@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.whatif.outcomes import CAPACITY, Blocker, Effect, Outcome, Scenario, Shortage
+from pytest_k8sha.whatif.outcomes import CAPACITY, FENCING, Blocker, Effect, Outcome, Scenario, Shortage
 
 COLOCATED = "replicas-colocated"
 _BY_DESIGN = frozenset(
@@ -36,10 +36,14 @@ def verdict_of(effect: Effect) -> Verdict:
 
 
 def code_of(effect: Effect) -> str:
-    """The cause code of a failed effect."""
-    if not _stays_short(effect):
+    """The cause code of a failed or inconclusive effect."""
+    if _stays_short(effect):
+        return effect.cause.code if effect.cause else CAPACITY
+    if _is_colocated(effect):
         return COLOCATED
-    return effect.cause.code if effect.cause else CAPACITY
+    if _has_no_majority(effect, effect.after):
+        return "no-majority"
+    return "waits-for-lost-node" if effect.conditions == [FENCING] else "conditional-recovery"
 
 
 def _is_colocated(effect: Effect) -> bool:

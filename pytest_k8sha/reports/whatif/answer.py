@@ -46,7 +46,7 @@ class Sentence:
 
 @dataclass(frozen=True)
 class Answer:
-    """The answer for one cluster. ``unknown`` is what the checks skipped, starting with what no copy can know."""
+    """The answer for one cluster. ``unknown`` is what the checks skipped, in the order of `_unknown`."""
 
     cluster: str
     results: list[Result]
@@ -144,8 +144,9 @@ def _sentence(verdict: Verdict, text: str, losses: set[str]) -> Sentence:
 
 
 def _unknown(results: Sequence[Result]) -> list[str]:
+    """First the pods that need attention, which have a code, then what no copy can know, then the rest."""
     reasons: dict[str, dict[str, None]] = {}
     skipped = [finding for result in results for finding in result.with_verdict(Verdict.NOT_EVALUATED)]
-    for finding in sorted(skipped, key=lambda finding: finding.subject != _COPY):
+    for finding in sorted(skipped, key=lambda f: (f.code in {"", "scaled-to-zero"}, f.subject != _COPY)):
         reasons.setdefault(finding.seen, {})[finding.subject] = None
     return [reason if _COPY in names else f"{listed([*names], 2)}: {reason}" for reason, names in reasons.items()]

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
-from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.screen import COLUMNS, Part, wrap
 from pytest_k8sha.reports.whatif.answer import Sentence, answers
 from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Grid, HeatMap
@@ -18,37 +18,41 @@ if TYPE_CHECKING:
 # The number of entries in each version of a part. The parts grow in turn while there is room.
 _SENTENCES = (1, 3, 4, 5, 6, 8, 10, 12, 16, 20, 50, 100, 200)
 _WORKLOADS = (3, 3, 4, 5, 6, 8, 10, 15, 30)
-_UNKNOWN = (1, 1, 2, 2, 3, 3, 5, 10, 30)
+_UNKNOWN = (1, 3, 3, 4, 4, 5, 5, 10, 30)
+_GAPS = "k8sha findings --not-evaluated"
 _MAP_COLUMNS, _NAME_WIDTH, _HEADING_WIDTH = 9, 36, 14
 
 
-def parts(model: ReportModel, priority: int) -> Iterator[Part]:
-    """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``."""
+def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[Part]:
+    """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``.
+    ``arguments`` is added to each suggested command."""
     for answer in answers(model):
         heading = ["", *wrap(f"{answer.cluster}:")] if model.clusters[1:] else [""]
         heading += wrap(answer.scope, limit=3) if answer.scope else []
-        sentences = Part([*enumerate(([*heading, *_sentences(answer.sentences, n)] for n in _SENTENCES), priority)])
+        versions = ([*heading, *_sentences(answer.sentences, count, arguments)] for count in _SENTENCES)
+        sentences = Part([*enumerate(versions, priority)])
         yield sentences
         grid = Grid(answer.results)
         if grid.workloads:
             yield Part([*enumerate((_widest_map(grid, count) for count in _WORKLOADS), priority + 1)], sentences)
         if answer.unknown:
-            yield Part([*enumerate((_unknown(answer.unknown, count) for count in _UNKNOWN), priority)], sentences)
+            yield Part([*enumerate((_unknown(answer.unknown, n, arguments) for n in _UNKNOWN), priority)], sentences)
 
 
-def _sentences(sentences: Sequence[Sentence], count: int) -> list[str]:
+def _sentences(sentences: Sequence[Sentence], count: int, arguments: str) -> list[str]:
     lines = []
     for sentence in sentences[:count]:
         symbol = VERDICT_STATES[sentence.verdict].symbol if sentence.verdict in VERDICT_STATES else "*"
         lines += wrap(sentence.text, f"{symbol} ", limit=4)
-    if rest := sentences[count:]:
-        failed = sum(sentence.verdict is Verdict.FAILED for sentence in rest)
-        lines.append(f"  and {len(rest):,} more in the report" + (f" ({plural(failed, 'failure')})" if failed else ""))
+    rest = Counter(sentence.verdict for sentence in sentences[count:])
+    for verdict, command in ((Verdict.FAILED, "k8sha findings"), (Verdict.INCONCLUSIVE, _GAPS)):
+        lines += [f"  and {rest.pop(verdict):,} more {verdict}: {command}{arguments}"] if verdict in rest else []
+    lines += [f"  and {rest.total():,} more without a finding, in the report"] if rest else []
     return lines
 
 
-def _unknown(texts: Sequence[str], count: int) -> list[str]:
-    share = f" ({count} of {len(texts):,}; the report has the rest)" if texts[count:] else ""
+def _unknown(texts: Sequence[str], count: int, arguments: str) -> list[str]:
+    share = f" ({count} of {len(texts):,}; all: {_GAPS}{arguments})" if texts[count:] else ""
     return ["", f"Not known{share}:", *(line for text in texts[:count] for line in wrap(text, "* ", limit=2))]
 
 
@@ -59,11 +63,12 @@ def _widest_map(grid: Grid, workloads: int) -> list[str]:
         if max(map(len, table)) <= COLUMNS:
             break
     legend = "  ".join(f"{state.symbol} {state.label}" for state in heat_map.states)
-    return ["", *table, f"({legend})", *([f"not shown: {heat_map.omitted}"] if heat_map.omitted else [])]
+    omitted = wrap(f"not shown: {heat_map.omitted}; the report has every row") if heat_map.omitted else []
+    return ["", *table, f"({legend})", *omitted]
 
 
 def _table(heat_map: HeatMap) -> list[str]:
-    columns = [["", "ready replicas after/before", *map(_workload, heat_map.rows)]]
+    columns = [["", "ready replicas: lowest→after/before", *map(_workload, heat_map.rows)]]
     for index, column in enumerate(heat_map.columns):
         action, name = column.heading
         name = _shorten(name.partition(".")[0] if column.is_node and name[:1].isalpha() else name, _HEADING_WIDTH)

@@ -1,4 +1,4 @@
-"""The heat map of workload by loss. It has the worst rows and columns, and counts the rest."""
+"""The heat map of workload by loss. It has the worst rows and columns first, and counts those that have no room."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ VERDICT_STATES = {Verdict.FAILED: State.FAILED, Verdict.INCONCLUSIVE: State.COND
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """``replicas`` is ``after/before``."""
+    """``replicas`` is ``after/before``, ``lowest→after/before``, or ``blocks`` for a workload that stops a drain."""
 
     state: State = State.UNAFFECTED
     replicas: str = ""
@@ -96,33 +96,34 @@ class Grid:
         self.workloads = sorted(self._ranks, key=lambda workload: (self._ranks[workload], workload))
 
     def heat_map(self, max_rows: int, max_columns: int) -> HeatMap:
-        workloads, unaffected = self.workloads[:max_rows], Cell()
+        workloads, unaffected = dict.fromkeys(self.workloads[:max_rows]), Cell()
         merged: dict[object, Column] = {}
         for index, column in enumerate(self._columns):
-            cells = {workload: column.cells.get(workload, unaffected) for workload in workloads}
-            key = (column.state, *cells.values()) if column.is_node else index
+            cells = {workload: cell for workload, cell in column.cells.items() if workload in workloads}
+            key = (column.state, frozenset(cells.items())) if column.is_node else index
             merged.setdefault(key, Column(column.action, [], column.is_node, column.state, cells)).names += column.names
         columns = sorted(merged.values(), key=lambda c: (-c.state, c.is_node, _rank([*c.cells.values()])))
         if columns[max_columns:]:
             columns[max_columns - 1 :] = [_worst_of(columns[max_columns - 1 :])]
         omitted = [-self._ranks[workload][0] for workload in self.workloads[max_rows:]]
-        return HeatMap(columns, {name: [c.cells[name] for c in columns] for name in workloads}, _count(omitted))
+        by_workload = {name: [column.cells.get(name, unaffected) for column in columns] for name in workloads}
+        return HeatMap(columns, by_workload, _count(omitted))
 
 
 def _worst_of(columns: Sequence[Column]) -> Column:
     """Combines the columns that have no room. Without them, a workload that fails only there would look unaffected."""
-    cells = {name: min((c.cells[name] for c in columns), key=lambda cell: _rank([cell])) for name in columns[0].cells}
-    return Column(
-        _REST, [name for c in columns for name in c.names], is_node=False, state=columns[0].state, cells=cells
-    )
+    cells = dict(sorted((i for c in columns for i in c.cells.items()), key=lambda i: (i[1].state, i[1].lost_share)))
+    names = [name for column in columns for name in column.names]
+    return Column(_REST, names, is_node=False, state=columns[0].state, cells=cells)
 
 
 def _columns(result: Result) -> Iterator[Column]:
     failed = result.with_verdict(Verdict.FAILED)
     accepted = {f.subject for f in failed if f.accepted} - {f.subject for f in failed if not f.accepted}
     cells: defaultdict[tuple[str, str], dict[str, Cell]] = defaultdict(dict)
-    for effect in rows.effects(result):
-        cells[effect.action, effect.scenario][effect.workload] = _cell(effect, accepted=effect.workload in accepted)
+    pairs = ((row, _cell(row, accepted=(row.blocker or row.workload) in accepted)) for row in rows.effects(result))
+    for effect, cell in sorted(pairs, key=lambda pair: (pair[1].state, pair[1].lost_share, not pair[0].blocker)):
+        cells[effect.action, effect.scenario][effect.workload] = cell
     for row in rows.scenarios(result):
         affected = cells[row.action, row.scenario] or cells["", row.scenario]
         state = VERDICT_STATES.get(row.verdict, State.UNAFFECTED)
@@ -141,8 +142,8 @@ def _cell(effect: rows.EffectRow, *, accepted: bool) -> Cell:
         state = State.INTERRUPTED
     else:
         state = State.FEWER_REPLICAS if effect.after < effect.before else State.RECOVERS
-    outage = "0→" if state is State.FAILED and not effect.lowest and effect.after == effect.before else ""
-    replicas = f"{outage}{effect.after}/{effect.before}"
+    lowest = f"{effect.lowest}→" if effect.lowest < effect.after and state is not State.RECOVERS else ""
+    replicas = "blocks" if effect.blocker else f"{lowest}{effect.after}/{effect.before}"
     return Cell(state, replicas, effect.reason, 1 - effect.after / max(effect.before, 1))
 
 
@@ -152,5 +153,6 @@ def _rank(cells: Sequence[Cell]) -> tuple[int, float, int]:
 
 
 def _count(states: Sequence[int]) -> str:
-    failed = states.count(State.FAILED)
-    return plural(len(states), "affected workload") + (f" ({failed:,} failed)" if failed else "") if states else ""
+    outages = (State.FAILED, State.CONDITIONAL, State.INTERRUPTED)
+    counts = ", ".join(f"{states.count(state):,} {state.label}" for state in outages if state in states)
+    return plural(len(states), "affected workload") + (f" ({counts})" if counts else "") if states else ""

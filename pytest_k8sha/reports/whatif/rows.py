@@ -28,6 +28,8 @@ class EffectRow:
     after: Count
     verdict: RecordedVerdict
     reason: Words
+    blocker: Words = ""
+    """In an additional row for a workload at which a drain stops: the subject of that finding."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -55,9 +55,13 @@ class NodeAutoscaler(ABC):
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:
         """Like `NodeAutoscalers.growth`, for this autoscaler alone."""
 
-    @abstractmethod
     def workload_blockers(self, workload: Workload) -> Iterable[Finding]:
         """Reports the settings of a workload that keep this autoscaler from removing its nodes."""
+        return self.pod_blockers(workload, self.inventory.pods_of(workload))
+
+    def pod_blockers(self, _owner: object, _pods: list[Object], /) -> Iterable[Finding]:
+        """Like `workload_blockers`, for some pods of any owner. A rehearsed drain calls this method."""
+        return ()
 
     def group_blockers(self) -> Iterable[Finding]:
         """Reports the settings of its node groups that keep it from removing nodes."""

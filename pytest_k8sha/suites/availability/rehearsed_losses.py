@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
+from pytest_k8sha.rules.judge import Judge, skipped_subjects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.whatif import findings, scenarios
+from pytest_k8sha.whatif import findings, scenarios, unjudged_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.outcomes import Scenario
     from pytest_k8sha.whatif.selection import WhatIf
     from pytest_k8sha.whatif.sweep import Sweep
@@ -25,6 +25,17 @@ _check = partial(
     impact="observe",
     remedy="Each finding names what keeps the pods from being evicted or replaced.",
     controls=REDUNDANCY,
+)
+_OF_LOSSES = (
+    Cause("replicas-colocated", code="replicas-colocated"),
+    Cause("too-few-nodes", code="too-few-nodes"),
+    Cause("control-plane-lost", code="control-plane"),
+)
+_STOPS = ("budget-not-counted", "replacement-not-ready", "unhealthy-pods", "autoscaler-blocked")
+_OF_DRAINS = (
+    Cause("overlapping-budgets", code="overlapping-budgets"),
+    Cause("blocks-drain", code="eviction-blocked"),
+    *(Cause("drain-stops", code=code) for code in _STOPS),
 )
 
 
@@ -53,12 +64,7 @@ class Sweeps:
     "AVL-WIF-001",
     "Workloads recover from the loss of any zone",
     why="Volumes, node selectors and the free capacity of the other zones decide whether lost pods come back.",
-    causes=[
-        Cause("lost-with-zone", "loss", "{object} {does|do} not recover from the loss of a zone"),
-        Cause("replicas-colocated", code="replicas-colocated"),
-        Cause("too-few-nodes", code="too-few-nodes"),
-        Cause("control-plane-lost", code="control-plane"),
-    ],
+    causes=[Cause("lost-with-zone", "loss", "{object} {does|do} not recover from the loss of a zone"), *_OF_LOSSES],
     on_copy="rehearsal",
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
@@ -68,21 +74,15 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
     _judge(judge, sweep, zones, namespaces)
     for node in sorted(sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))):
-        judge.skip(
-            ObjectRef("Node", node), "it runs the control plane but has no zone label, so it is assumed to stay up"
-        )
+        reason = "it runs the control plane but has no zone label, so it is assumed to stay up"
+        judge.skip(ObjectRef("Node", node), reason)
 
 
 @_check(
     "AVL-WIF-002",
     "Workloads recover from the loss of any node",
     why="A pod that fits on no other node runs without a symptom until its node fails.",
-    causes=[
-        Cause("lost-with-node"),
-        Cause("replicas-colocated", code="replicas-colocated"),
-        Cause("too-few-nodes", code="too-few-nodes"),
-        Cause("control-plane-lost", code="control-plane"),
-    ],
+    causes=[Cause("lost-with-node"), *_OF_LOSSES],
     on_copy="rehearsal",
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
@@ -95,15 +95,7 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     "All nodes can be drained one after another, as in an upgrade",
     why="An upgrade replaces every pod. It stops at a budget that allows no eviction, and it takes down a workload "
     "whose new pods cannot run.",
-    causes=[
-        Cause("lost-in-upgrade"),
-        Cause("overlapping-budgets", code="overlapping-budgets"),
-        Cause("blocks-drain", code="eviction-blocked"),
-        Cause("drain-stops", code="budget-not-counted"),
-        Cause("drain-stops", code="replacement-not-ready"),
-        Cause("drain-stops", code="unhealthy-pods"),
-        Cause("too-few-nodes", code="too-few-nodes"),
-    ],
+    causes=[Cause("lost-in-upgrade"), *_OF_DRAINS, Cause("too-few-nodes", code="too-few-nodes")],
     on_copy="rehearsal",
 )
 def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
@@ -117,14 +109,8 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     why="The remaining nodes must take all pods of a node pool or zone that fails or is retired.",
     causes=[
         Cause("lost-with-selected-nodes", "loss", "{object} {does|do} not recover without the selected nodes"),
-        Cause("overlapping-budgets", code="overlapping-budgets"),
-        Cause("blocks-drain", code="eviction-blocked"),
-        Cause("replicas-colocated", code="replicas-colocated"),
-        Cause("drain-stops", code="budget-not-counted"),
-        Cause("drain-stops", code="replacement-not-ready"),
-        Cause("drain-stops", code="unhealthy-pods"),
-        Cause("too-few-nodes", code="too-few-nodes"),
-        Cause("control-plane-lost", code="control-plane"),
+        *_OF_DRAINS,
+        *_OF_LOSSES,
     ],
     on_copy="rehearsal",
 )
@@ -141,15 +127,12 @@ def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces:
     from pytest_k8sha.clusters.providers.twin.gaps import gaps
 
     source, earlier_trials = sweep.source, sweep.trials
+    nodes = {node for scenario in selected for node in scenario.nodes}
+    judge.add(dict.fromkeys(unjudged_pods.skipped(source, nodes, namespaces)))
     if not source.ready:
-        raise NotEvaluated("no workload has a ready pod")
+        raise NotEvaluated(f"no workload has a ready pod; {skipped_subjects(judge.findings)}".removesuffix("; "))
     findings.report(judge, list(map(sweep.run, selected)), source.ready, namespaces)
     judge.measure("trials", sweep.trials - earlier_trials, f"for {len(selected)} scenarios")
-    replicas = [replica for replica in source.replicas if not namespaces or replica.namespace in namespaces]
-    for workload in sorted({replica.workload for replica in replicas if replica.workload} - source.ready.keys()):
-        judge.skip(workload, "it has no ready pod before any fault")
-    for namespace, reason in sorted({(r.namespace, r.skip_reason) for r in replicas if r.skip_reason}):
-        judge.skip(f"some pods in namespace {namespace}", reason, about=ObjectRef.for_namespace(namespace))
     if not source.control_plane.nodes and any(scenario.action == "lose" for scenario in selected):
         judge.skip("control plane", "it runs on no node of the cluster, and is assumed to stay up")
     for gap in gaps(source.snapshot):

@@ -207,7 +207,10 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
     severity="critical",
     why="A pod keeps running if its node loses a label or gets a NoSchedule taint, but its replacement stays Pending.",
     remedy="Add a matching node, or correct the node selector, affinity or tolerations.",
-    causes=[Cause("no-node-for-replacement", "maintenance", "{object} would not start again: no node matches")],
+    causes=[
+        Cause("no-node-for-replacement", "maintenance", "{object} would not start again: no node matches"),
+        Cause("rejected-by-kubelet", "maintenance", "The kubelet rejects new pods of {object}", code="kubelet-rejects"),
+    ],
     on_copy="configuration",
 )
 def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
+from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object
 from pytest_k8sha.rules.workloads import node_affinity, node_roles
-from pytest_k8sha.rules.workloads.model import HOST, Workload
+from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.systems.cluster_autoscaler.node_groups import (
@@ -60,10 +61,10 @@ class ClusterAutoscaler(NodeAutoscaler):
             possibly=True,
         )
 
-    def workload_blockers(self, workload: Workload) -> Iterator[Finding]:
-        if self.annotated_pods(workload, SAFE_TO_EVICT, "false"):
+    def pod_blockers(self, owner: object, pods: list[Object], /) -> Iterator[Finding]:
+        if any(annotations_of(pod).get(SAFE_TO_EVICT) == "false" for pod in pods):
             reason = f"{SAFE_TO_EVICT}=false blocks a scale-down of its nodes, but not other drains"
-            yield Finding.skipped(f"{workload} in a scale-down", reason, about=workload)
+            yield Finding.skipped(f"{owner} in a scale-down", reason, about=owner)
 
 
 NODE_AUTOSCALERS = [ClusterAutoscaler]

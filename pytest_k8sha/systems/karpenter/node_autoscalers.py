@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
+from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, labels_of
-from pytest_k8sha.rules.workloads.model import HOST, Workload
+from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.systems.karpenter.node_pools import (
     DISRUPTED,
@@ -48,30 +49,29 @@ class Karpenter(NodeAutoscaler):
             return Growth(len(added), f"the NodePools do not list the values of {key} that they can use", possibly=True)
         return Growth(len(added), f"the NodePools allow too few other values of {key}")
 
-    def workload_blockers(self, workload: Workload) -> Iterator[Finding]:
+    def pod_blockers(self, owner: object, pods: list[Object], /) -> Iterator[Finding]:
         pool_names, pools = self._pool_names, self._pools
-        protected = {
-            pool_names.get(pod["spec"].get("nodeName"), "")
-            for pod in self.annotated_pods(workload, DO_NOT_DISRUPT, "true")
-        } - {""}
+        annotated = (pod for pod in pods if annotations_of(pod).get(DO_NOT_DISRUPT) == "true")
+        protected = {pool_names.get(pod["spec"].get("nodeName"), "") for pod in annotated} - {""}
+        observation = f"its pods have the annotation {DO_NOT_DISRUPT}"
         unlimited = [
             name for name in sorted(protected & pools.keys()) if not pools[name].node_spec.get("terminationGracePeriod")
         ]
         if unlimited:
             yield Finding.failed(
-                workload,
-                (
-                    f"its pods have the annotation {DO_NOT_DISRUPT}, and {unlimited[0]} has no terminationGracePeriod: "
-                    "Karpenter never finishes draining their nodes, although kubectl drain would"
-                ),
+                owner,
+                f"{observation}, and {unlimited[0]} has no terminationGracePeriod: Karpenter does not finish draining "
+                "their nodes while they run, although kubectl drain would",
                 rule="Karpenter can drain the nodes that it manages",
                 remedy="if the pods may be evicted, replace the annotation with a PodDisruptionBudget; otherwise move "
                 "them yourself before their nodes expire or drift",
                 code="do-not-disrupt",
             )
-        elif protected and self.autoscalers.forbidden:
-            reason = f"its pods have the annotation {DO_NOT_DISRUPT}, and {self.autoscalers.forbidden}"
-            yield Finding.inconclusive(workload, reason)
+        elif unknown := sorted(protected - pools.keys()):
+            reason = self.autoscalers.forbidden or f"{unknown[0]} could not be read"
+            yield Finding.inconclusive(owner, f"{observation}, and {reason}")
+        elif protected:
+            yield Finding.skipped(owner, f"{observation}: Karpenter waits for the NodePool's terminationGracePeriod")
 
     def group_blockers(self) -> Iterator[Finding]:
         reason = (

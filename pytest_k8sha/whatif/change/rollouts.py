@@ -7,13 +7,17 @@ from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.rules.workloads.pod_references import CLUSTER_SCOPED, Reference, references
+from pytest_k8sha.rules.workloads.restarts import kubelet
+from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
 from pytest_k8sha.whatif.change.generated_objects import may_generate
 from pytest_k8sha.whatif.change.manifests import Key
+from pytest_k8sha.whatif.findings import REMEDIES
+from pytest_k8sha.whatif.replicas import accepts
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.states import Rehearsal, State
@@ -26,6 +30,7 @@ _RESOURCES = {
     "PriorityClass": "priorityclasses.scheduling.k8s.io",
     "RuntimeClass": "runtimeclasses.node.k8s.io",
 }
+_RECREATE = "stop the old pods first, which is a short outage: set spec.strategy.type: Recreate, without rollingUpdate"
 
 
 def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
@@ -37,16 +42,19 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
             text = "its rollout cannot finish" if key in rehearsal.changed else "its pods are not replaced"
             was_ready = all(replica.ready for replica in before.replicas.get(str(key), ()))
             unless = _remediation(after, str(key), reason) if was_ready else "the cause may be older than the change"
-            yield harmful(key, f"{text}: {reason}", "rollout-stuck", unless=unless)
+            effect = harmful(key, f"{text}: {reason}", "rollout-stuck", unless=unless)
+            yield effect._replace(remedy=_remedy(before, after, str(key), reason))
     for workload, replicas in before.replicas.items():
         if count := sum(replica.pod["metadata"]["uid"] in rehearsal.preempted for replica in replicas):
             text = f"its pods are preempted by pods of a higher priority ({count} of {len(replicas)})"
             yield Effect(workload, text) if workload in placeholders else harmful(workload, text, "preempted")
     for workload in sorted(after.rejections.keys() - before.rejections.keys() - set(map(str, rehearsal.stuck))):
         yield harmful(workload, f"its pods would not be replaced: {after.rejections[workload]}", "pod-rejected")
-    for key in sorted(rehearsal.changed & before.objects.keys() & after.objects.keys()):
-        if key.group == "apps":
+    for key in sorted(key for key in rehearsal.changed & after.objects.keys() if key.group in {"apps", "batch"}):
+        if key.group == "apps" and key in before.objects:
             yield from _updated(key, before, after)
+        for finding in sorted(_rejections(key, after) - _rejections(key, before), key=lambda finding: finding.code):
+            yield Effect(Subject(key), finding.seen, finding.verdict, finding.code, key.namespace, finding.remedy)
     yield from _references(rehearsal)
     yield from _pull_secrets(rehearsal)
 
@@ -71,8 +79,34 @@ def _updated(key: Key, before: State, after: State) -> Iterator[Effect]:
         text = f"{old} → {new} ready replicas"
         yield Effect(Subject(key), text) if new else harmful(key, text, "no-replicas")
     obj = after.objects[key]
-    if settling.is_manual(obj) and value_at(obj, "spec.template") != value_at(before.objects[key], "spec.template"):
+    if value_at(obj, "spec.template") == value_at(before.objects[key], "spec.template"):
+        return
+    held, needed = ({c for r in state.replicas.get(str(key), ()) for c in r.claims} for state in (before, after))
+    if settling.is_manual(obj):
         yield unknown(key, "its new template was not tried, because it is paused or uses the OnDelete strategy")
+    elif held & needed and (finding := after.updates.get(str(key))) and finding.code == "surge-pod-blocked:volume":
+        text = f"its rollout cannot finish: {finding.seen}"  # it does on the copy, which attaches no volumes
+        yield harmful(key, text, "rollout-stuck:volume")._replace(remedy=_RECREATE)
+
+
+def _rejections(key: Key, state: State) -> set[Finding]:
+    """The copy has no kubelets, so every scheduled pod becomes ready there."""
+    spec = value_at(state.objects.get(key), "spec")
+    template = value_at(spec, "template") or value_at(spec, "jobTemplate.spec.template")
+    nodes = (node for node in state.source.inventory.nodes if accepts(node, {"tolerations": [], **template["spec"]}))
+    return {*kubelet.rejections(key, template, nodes)} if value_at(template, "spec.containers") else set()
+
+
+def _remedy(before: State, after: State, workload: str, reason: str) -> str:
+    """To stop an old pod first is safe only if the old pods were in the way before the change too."""
+    if not (pending := next((replica for replica in after.replicas.get(workload, ()) if not replica.node), None)):
+        return ""
+    cause = unschedulable.explain(after.source, pending, reason, set())
+    remedy, code = cause.remedy or REMEDIES[cause.code], f"surge-pod-blocked:{cause.code.removeprefix('pod-')}"
+    is_own = all((finding := state.updates.get(workload)) and finding.code == code for state in (before, after))
+    if is_own and after.source.desired.get(workload, 0) <= before.source.ready[workload]:
+        return f"{_RECREATE}; or set rollingUpdate.maxUnavailable: 1 and maxSurge: 0; or {remedy}"
+    return remedy
 
 
 def _remediation(state: State, workload: str, reason: str) -> str:

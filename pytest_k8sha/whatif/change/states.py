@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import owner_of
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, remedy_for
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.workloads.updates import rollout
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
@@ -36,6 +37,11 @@ class State:
     @cached_property
     def source(self) -> Source:
         return Source(self.snapshot)
+
+    @cached_property
+    def updates(self) -> dict[str, Finding]:
+        """The result of AVL-WRK-006 for each workload."""
+        return {finding.subject: finding for finding in rollout(self.source.inventory)}
 
     @cached_property
     def replicas(self) -> dict[str, list[Replica]]:

@@ -163,6 +163,12 @@ for annotated in SNAPSHOT["pods"][-2:]:
 Case("openshift-guarded").run([0, 1, 2], "guard", kind="").budget(minAvailable=2)
 SNAPSHOT["poddisruptionbudgets.policy"][-1]["spec"]["selector"] = {"matchLabels": {"app": "guard"}}
 Case("imitation").run([0], "guard", kind="")
+Case("finished").run([0, 1, 2]).budget(maxUnavailable=1)
+FINISHED = {"labels": {"app": "app"}, "ownerReferences": [add("batch/v1", "Job", "cleanup", "finished", spec={})]}
+add("v1", "Pod", "cleanup", "finished", FINISHED, spec=SNAPSHOT["pods"][-1]["spec"], status={"phase": "Succeeded"})
+NOT_COUNTED = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "redacted"}
+NOT_COUNTED["lastTransitionTime"] = SNAPSHOT.taken
+SNAPSHOT["poddisruptionbudgets.policy"][-1]["status"] = {"conditions": [NOT_COUNTED]}
 Case("equal", "aab").run([0, 1, 2])
 
 
@@ -271,6 +277,7 @@ def test_an_upgrade_keeps_the_budget_and_ends_with_all_replicas(sweep, case, low
         ("strict", 1, "eviction-blocked", False),
         ("twice", 1, "overlapping-budgets", False),
         ("restricted", 1, "replacement-not-ready", False),
+        ("finished", 0, "budget-not-counted", False),
         ("tight", 0, "replacement-not-ready", True),
     ],
 )

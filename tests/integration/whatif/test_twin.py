@@ -33,6 +33,18 @@ wait = partial(eventually, timeout=180)
 CANARIES = (b"CANARY", base64.b64encode(b"CANARY"))
 SPEC = {"containers": [{"name": "app", "image": "app:1"}]}
 USER_TEST = """
+from pytest_k8sha.faults.chaos.engines.registry import engine_for
+from pytest_k8sha.faults.chaos.experiment import Experiment
+from pytest_k8sha.faults.chaos.spec import order
+
+
+def test_during_a_fault(cluster):
+    risks = ["outage", "budget", "foreign"]
+    spec = order("zone", "stop", nodes={"zone": "local-a"}, blastRadius="100%", accept=risks, proveWithin="120s")
+    with Experiment(cluster, spec, engine_for(cluster, spec)).running() as live:
+        live.hold(1)
+        assert cluster.get("deployment/web", "shop")["status"].get("readyReplicas")
+
 def test_twin(cluster):
     assert cluster.state.provider == "twin" and not cluster.capabilities.missing(["nodes:copied"])
     cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "new"}})

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from rich.cells import chop_cells
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import as_json
 from pytest_k8sha.reports.exceptions import Rule, apply
@@ -89,8 +90,8 @@ def test_the_heat_map_tells_the_states_apart() -> None:
     assert [(cells[0].state, cells[0].replicas) for cells in heat_map.rows.values()] == [
         (State.FAILED, "0/3"),
         (State.FAILED, "1/3"),
-        (State.CONDITIONAL, "1/1"),
-        (State.INTERRUPTED, "1/1"),
+        (State.CONDITIONAL, "0→1/1"),
+        (State.INTERRUPTED, "0→1/1"),
         (State.FEWER_REPLICAS, "2/3"),
         (State.RECOVERS, "3/3"),
     ]
@@ -131,7 +132,38 @@ def test_a_large_cluster_fits_one_screen_with_the_worst_first() -> None:
     assert heat_map.omitted == "1,975 affected workloads (975 failed)"
     assert (len(heat_map.columns), sum(len(column.names) for column in heat_map.columns)) == (10, 1000)
     assert all(State.FAILED in {cell.state for cell in cells} for cells in heat_map.rows.values())
-    assert len(render(model).partition('<section id="whatif"')[2].partition("</section>")[0]) < 200_000
+    section = render(model).partition('<section id="whatif"')[2].partition("</section>")[0]
+    assert section.count('<th scope="row">') == 2000
+    assert len(section) < 2000 * 1500
+
+
+def test_what_the_screen_omits_has_a_count_and_a_command() -> None:
+    lines = Overview(large()).lines()
+    shown = sum(line.startswith("X ") for line in lines)
+    assert f"  and {1000 - shown} more failed: k8sha findings" in lines
+
+
+def test_a_pod_that_needs_attention_comes_before_the_gaps_of_the_copy() -> None:
+    data = checked(1, loss("zone a", Effect("Deployment shop/web", 3, 2, 3)))
+    data["findings"] += [Finding.skipped("Job shop/export", "it has no retry", code="job-not-retried").as_dict()]
+    model = model_of(data, east="uid")
+    assert answers(model)[0].unknown == ["Job shop/export: it has no retry", GAP]
+    assert "* Job shop/export: it has no retry" in Overview(model).lines()
+
+
+@pytest.mark.parametrize(("condition", "state"), [("", State.FAILED), ("a node is added", State.CONDITIONAL)])
+def test_the_workload_that_stops_an_upgrade_is_marked_until_its_budget_is_accepted(
+    condition: str, state: State
+) -> None:
+    api = "Deployment bank/api"
+    blocker = Blocker(BUDGET, "a", Cause("eviction-blocked", "it allows no disruption"), condition, refused=(api, 2))
+    for effects_ in ({}, {api: Effect(api, 2, 1, 2, voluntary=True)}):
+        model = model_of(checked(3, Outcome(Scenario("upgrade", "upgrade", ("a",)), effects_, [blocker])), east="uid")
+        (cell,) = Grid(model.results).heat_map(10, 10).rows[api]
+        assert (cell.state, cell.replicas) == (state, "blocks")
+    rule = {"check": "AVL-WIF-003", "cluster": "east", "subject": BUDGET, "code": "eviction-blocked", "cause": "*"}
+    apply(model, [Rule.model_validate(rule | {"owner": "ann", "reason": "it moves", "until": "2999-01-01"})])
+    assert Grid(model.results).heat_map(10, 10).rows[api][0].state is (state if condition else State.ACCEPTED)
 
 
 @pytest.mark.parametrize("value", [None, [1], -1, '"><img src=x>\x1b[31m\n::error::'])

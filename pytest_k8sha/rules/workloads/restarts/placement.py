@@ -11,14 +11,15 @@ from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_affinity, pod_resources
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
-from pytest_k8sha.rules.workloads.objects import is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.objects import is_ready, is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.restarts import kubelet
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, claim_names
 from pytest_k8sha.rules.workloads.taints import admits
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.model import Inventory, Object
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 
@@ -41,15 +42,20 @@ class Placement:
         self._free_by_priority: dict[float, dict[str, Counter[str]]] = {}
 
     def matching(self, pod: NextPod) -> Iterator[Finding]:
-        """Check node selectors, required node affinity, taints, and the node affinity of volumes."""
+        """Check node selectors, required node affinity, taints, the node affinity of volumes, and the kubelet."""
         if pod.spec.get("schedulerName") not in DEFAULT_SCHEDULERS:
             yield pod.skipped(f"scheduler {pod.spec['schedulerName']} places its pods")
             return
         for spec, volumes, _ in self._replicas(pod):
-            if not self._candidates(pod, spec, volumes):
+            if not (candidates := self._candidates(pod, spec, volumes)):
                 code, reason, remedy = self._mismatch(spec, volumes)
                 failure = pod.failed(code, f"a new pod cannot be scheduled: {reason}", remedy)
                 yield self._unless_autoscaled(pod, spec, volumes, failure)
+                return
+            if rejections := [*kubelet.rejections(pod.workload, pod.pod, map(self._nodes.__getitem__, candidates))]:
+                runs = pod.sample and is_ready(pod.sample)  # the kubelet of one node accepts it
+                for r in rejections:
+                    yield Finding.skipped(pod.workload, r.seen, code=r.code) if runs and r.is_inconclusive else r
                 return
         yield pod.passed("a node matches its pods")
 

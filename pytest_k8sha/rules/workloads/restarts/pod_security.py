@@ -16,7 +16,7 @@ _VOLUME_FIELDS = {
     "name", "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected",
     "secret",
 }  # fmt: skip
-_SYSCTLS_SINCE = {
+SYSCTLS_SINCE = {
     "kernel.shm_rmid_forced": 0,
     "net.ipv4.ip_local_port_range": 0,
     "net.ipv4.ip_unprivileged_port_start": 0,
@@ -68,7 +68,7 @@ def _pod(pod: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]
         for source in volume.keys() - _VOLUME_FIELDS:
             yield f"no {source} volume", restricted or source == "hostPath"
     for sysctl in value_at(spec, "securityContext.sysctls") or ():
-        yield f"no sysctl {sysctl['name']}", _SYSCTLS_SINCE.get(sysctl["name"], minor + 1) > minor
+        yield f"no sysctl {sysctl['name']}", SYSCTLS_SINCE.get(sysctl["name"], minor + 1) > minor
     for key, value in annotations_of(pod).items():
         seccomp = minor < 19 and "seccomp.security.alpha.kubernetes.io/" in key and value != "docker/default"
         if seccomp or key.startswith("container.apparmor.security.beta.kubernetes.io/"):

@@ -338,12 +338,12 @@ def test_forbidden_node_pools_are_neither_pass_nor_failure() -> None:
     ("pool", "expected"),
     [
         (node_pool(), [False]),
-        (node_pool(terminationGracePeriod="1h"), []),
-        (node_pool(spec={"disruption": {"budgets": [{"nodes": "0"}]}}, terminationGracePeriod="1h"), [None]),
+        (node_pool(terminationGracePeriod="1h"), [None]),
+        (node_pool(spec={"disruption": {"budgets": [{"nodes": "0"}]}}, terminationGracePeriod="1h"), [None, None]),
     ],
 )
 def test_do_not_disrupt_blocks_the_drain_of_karpenter(pool: Object, expected: list[bool | None]) -> None:
-    """It fails without a terminationGracePeriod. A disruption budget of 0 is named."""
+    """It fails without a terminationGracePeriod, and is named with one. A disruption budget of 0 is named too."""
     web, three = workload(), nodes()
     three[0]["metadata"]["labels"][karpenter.NODE_POOL] = "default"
     running = pods(web, "node-0")
