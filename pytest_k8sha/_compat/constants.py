@@ -3,6 +3,7 @@
 from importlib import import_module
 
 MOST = 4 << 30
+HISTORY_LISTED = 5
 REFERENCES = ("resources", "bases", "components")
 EVERYBODY = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
 SIMULATED = "kwok.x-k8s.io/node"

@@ -82,6 +82,7 @@ NAMES = {
     },
     "cli.failover": {"example": "systems.haproxy.subcommands:example", "gate": "systems.haproxy.subcommands:gate"},
     "cli.first_test": {"LONGEST": "MAX_INLINE"},
+    "cli.history": {"LISTED": "_compat.constants:HISTORY_LISTED"},
     "cli.run": {
         "WIDTH": "cli.run_outcome:WIDTH",
         "WORST": "cli.run_outcome:WORST",

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import asdict
 from datetime import date
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.problems import Problem
 
 LISTED = 200
 
@@ -49,10 +53,10 @@ def accept(
 ) -> None:
     """Accept problems or findings until a date, so that `k8sha run` shows them as accepted.
 
-    PROBLEM is an id or a cause that `k8sha findings` lists: each of its findings gets an exception. FINDING is the id
-    of a finding, or of a check that has one finding. Without an argument, the findings that are not accepted are listed
-    with their ids, and so are inconclusive subjects, which you can accept in the same way. An exception covers the same
-    check, cluster, subject and cause code, and nothing else.
+    PROBLEM is a cause or an id that `k8sha findings` lists. A cause gets one exception for each namespace, which also
+    covers objects that are created there later. An id gets one for its object. Neither covers a further permission or
+    port. FINDING is the id of a finding, or of a check that has one finding. Without an argument, the findings that are
+    not accepted are listed with their ids, and so are inconclusive subjects, which you can accept in the same way.
     """
     from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
@@ -69,55 +73,70 @@ def accept(
     if not findings:
         _list([o for o in (*offenders(model), *all_inconclusive_subjects(model)) if not o.accepted], as_json=as_json)
         return
-    last_day, justification = _date(until), _required("--reason", reason)
-    chosen = {offender.id: offender for finding in findings for offender in _find(finding, model)}
+    terms: dict[str, Any] = {"until": _date(until), "reason": _required("--reason", reason), "owner": owner or _user()}
+    rules = []
+    for reference in dict.fromkeys(findings):
+        offender = _finding(reference, model)
+        rules += [rule_for(offender, model, **terms)] if offender else _for_problems(reference, model, terms)
     path = exceptions or options.EXCEPTIONS
-    name = owner or _user()
-    rules = [rule_for(o, model, until=last_day, reason=justification, owner=name) for o in chosen.values()]
     add(path, rules)
     if as_json:
         console.dump({"path": str(path), "accepted": [rule.model_dump(mode="json") for rule in rules]})
         return
-    for offender in chosen.values():
-        console.say(f"accepted until {last_day}: {_text(offender)}")
+    for rule in rules:
+        later = ", also for objects that are created later" if rule.namespace else ""
+        console.say(one_line(f"accepted until {rule.until}: {rule.label}{later}"))
     console.say(f"written to {path}")
 
 
-def _find(finding: str, model: ReportModel) -> list[Offender]:
-    """Returns the finding with this id, the only finding of this check, or the findings of this problem or cause.
-    Raises `UsageError`."""
+def _finding(reference: str, model: ReportModel) -> Offender | None:
+    """Returns the finding with this id, or the only finding of this check. Raises `UsageError`."""
     from pytest_k8sha.reports.findings import all_inconclusive_subjects, identify, offenders
 
     matching = {
         o.id: o
         for o in offenders(model)
-        if finding in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}  # its id without a cause code
+        if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}  # its id without a cause code
     }
-    matching = matching or {o.id: o for o in all_inconclusive_subjects(model) if finding in {o.id, o.check}}
+    matching = matching or {o.id: o for o in all_inconclusive_subjects(model) if reference in {o.id, o.check}}
     if len(matching) > 1:
         ids = " ".join(list(matching)[:LISTED])
-        raise UsageError(f"the check has {len(matching)} findings", value=finding, remedy=f"name them by id: {ids}")
-    selected = list(matching.values()) or _of_problems(finding, model)
-    if not all(offender.subject for offender in selected):
+        raise UsageError(f"the check has {len(matching)} findings", value=reference, remedy=f"name them by id: {ids}")
+    _require_subjects(reference, matching.values())
+    return next(iter(matching.values()), None)
+
+
+def _require_subjects(reference: str, findings: Iterable[Offender]) -> None:
+    if not all(offender.subject for offender in findings):
         raise UsageError(
             "this failure has no subject, and the rest of the test did not run",
-            value=finding,
+            value=reference,
             remedy="mark the test with pytest.mark.xfail",
         )
-    return selected
 
 
-def _of_problems(reference: str, model: ReportModel) -> list[Offender]:
-    """Returns the findings of a problem or cause. Existing exceptions are renewed only if there are no other findings,
+def _for_problems(reference: str, model: ReportModel, terms: dict[str, Any]) -> list[Rule]:
+    """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
     so that they keep their reasons."""
-    from pytest_k8sha.reports.problem_lookup import unknown
+    from pytest_k8sha.reports.exceptions import rule_for_problems
+    from pytest_k8sha.reports.problem_lookup import matching, unknown
     from pytest_k8sha.reports.problems import problems
 
-    everything = problems(model)
-    findings = [o for problem in everything if reference in {problem.id, problem.cause} for o in problem.findings]
-    if not findings:
-        raise unknown(reference, everything, kind="the record has no such finding or problem")
-    return [offender for offender in findings if not offender.accepted] or findings
+    everything, selection = problems(model), model.selection
+    groups: dict[tuple[str, ...], list[Problem]] = {}
+    for problem in matching(reference, everything):
+        is_cause = reference.lower() == problem.cause
+        if is_cause and not selection.includes(problem.namespace, problem.team):
+            continue  # a filtered report also has the problems of the whole cluster
+        _require_subjects(reference, problem.findings)
+        is_namespace = is_cause and problem.namespace and not selection.teams  # teams can share a namespace
+        scope = ("namespace", problem.namespace) if is_namespace else ("object", problem.object)
+        groups.setdefault((problem.cause, problem.cluster, *scope), []).append(problem)
+    if not groups:
+        where = f" in {selection}" if selection else ""
+        raise unknown(reference, everything, kind=f"the record has no such finding or problem{where}")
+    groups = {key: group for key, group in groups.items() if not all(p.accepted for p in group)} or groups
+    return [rule_for_problems(group, **{key: value}, **terms) for (*_, key, value), group in groups.items()]
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -9,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.text import one_line
 
@@ -18,10 +20,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.history.nights import Sources
 
 STORE, TRIALS = "k8sha-records", "k8sha-trials"
-LISTED = 5
-"""The maximum entries of a list in the terminal."""
 SERVICES = 20
-"""The maximum rows of the table of service by fault in the terminal."""
+"""The maximum rows of the table of service by fault with ``--details``."""
 
 
 @click.command("history", context_settings={"show_default": True})
@@ -43,6 +43,7 @@ SERVICES = 20
     default=Path("k8sha-history"),
     help="The folder for history.html.",
 )
+@click.option("--details", is_flag=True, help="Print every list and the table of service by fault, not one screen.")
 @options.as_json
 @options.debug
 def history(
@@ -54,6 +55,7 @@ def history(
     expires_within: int,
     out: Path,
     as_json: bool,
+    details: bool = False,
 ) -> None:
     """Show open, new and fixed problems over time, and when each service last survived each fault.
 
@@ -85,7 +87,8 @@ def history(
     if as_json:
         console.dump({"page": str(path), **json_export.as_json(result)})
         return
-    _show(result)
+    filters = commands.options(team=team, namespace=namespace, exceptions=exceptions)
+    _show(result, commands.command("k8sha history --details {} {}", records, filters), details=details)
     console.say(f"history: {path}")
 
 
@@ -105,12 +108,33 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
     return sources
 
 
-def _show(result: History) -> None:
+def _show(result: History, command: str, *, details: bool) -> None:
+    """``command`` prints the details."""
     from pytest_k8sha.reports.history import text
+    from pytest_k8sha.reports.screen import Part, cut, fit
+    from pytest_k8sha.reports.screen_lists import listing
+    from pytest_k8sha.reports.terminal import ROWS
 
     opening = [f"{text.headline(result)}. {text.period(result)}", *text.warnings(result), text.states(result)]
-    for line in filter(None, opening):
-        console.say(one_line(line))
+    sections: list[tuple[str, list[str]]] = [*((line, []) for line in opening), *_changes(result)]
+    warnings = [f"warning: {note}" for note in result.notes]
+    if details:
+        lines = [line for heading, entries in sections for line in (heading, *entries) if line]
+        console.say("\n".join(map(one_line, [*lines, *warnings])))
+        _show_teams(result)
+        _show_faults(result.faults)
+        return
+    teams = Counter(text.team(case.team) for case in result.open).most_common()
+    sections.insert(len(opening), (f"By team: {', '.join(f'{t} {n:,}' for t, n in teams)}" if teams[1:] else "", []))
+    parts = []
+    for heading, entries in [*sections, (_fault_counts(result.faults), []), ("", warnings)]:
+        parts += [Part([(-1, [cut(heading, 2)] if heading else [])]), listing(entries, command)]
+    console.say("\n".join(fit([*parts, Part([(-1, [f"details: {command}"])])], ROWS - 2)))
+
+
+def _show_teams(result: History) -> None:
+    from pytest_k8sha.reports.history import text
+
     if result.open:
         severities = result.severities
         teams = {name: [case for case in result.open if case.team == name] for name in result.team_names}
@@ -119,51 +143,35 @@ def _show(result: History) -> None:
             for name, cases in teams.items()
         ]
         console.table(["team", "open", *(name or "unrated" for name in severities)], rows)
-    for indent, line in _changes(result):
-        console.say(indent + one_line(line))
-    _show_faults(result.faults)
-    for indent, line in _listed("warning: ", result.notes, ""):
-        console.say(indent + one_line(line))
 
 
-def _listed(label: str, lines: list[str], indent: str = "  ") -> Iterator[tuple[str, str]]:
-    from pytest_k8sha.reports.html import cut
-
-    yield from ((indent, label + cut(line, 300)) for line in lines[:LISTED])
-    if lines[LISTED:]:
-        yield indent, f"{label}{len(lines) - LISTED:,} more on the page"
-
-
-def _changes(result: History) -> Iterator[tuple[str, str]]:
+def _changes(result: History) -> Iterator[tuple[str, list[str]]]:
+    """Yields sentences, each with the list that follows it."""
     from pytest_k8sha.reports.history import text
     from pytest_k8sha.reports.labels import plural
 
     if result.nights:
-        yield "", text.changes(result)
-        yield from _listed("new: ", [f"{case.title} ({case.cluster})" for case in result.new])
-        for state in ("fixed", "deleted"):
-            closed = [case for case in result.fixed if case.state == state]
-            yield from _listed(
-                f"{state}: ", [f"{case.title} ({case.cluster}; {text.duration(case)})" for case in closed]
-            )
-        yield from _listed(
-            "worse: ", [f"{case.title} ({case.reason})" for case in result.open if case.state == "worse"]
-        )
-        yield "", text.time_to_fix(result.fix_times()[0])
+        yield text.changes(result), [f"new: {case.title} ({case.cluster})" for case in result.new]
+        yield "", [f"worse: {case.title} ({case.reason})" for case in result.open if case.state == "worse"]
+        yield "", [f"{case.state}: {case.title} ({case.cluster}; {text.duration(case)})" for case in result.fixed]
+        yield text.time_to_fix(result.fix_times()[0]), []
     if result.exceptions_file:
         count = plural(len(result.expiring), "exception")
-        yield "", f"{count} expired or expiring within {plural(result.expiry_days, 'day')} ({result.exceptions_file})."
-        lines = [f"{e.label}: {e.rule.check} {e.rule.subject} ({e.rule.owner})" for e in result.expiring]
-        yield from _listed("", lines)
+        heading = f"{count} expired or expiring within {plural(result.expiry_days, 'day')} ({result.exceptions_file})."
+        yield heading, [f"{e.label}: {e.rule.label} ({e.rule.owner or 'no owner'})" for e in result.expiring]
+
+
+def _fault_counts(table: FaultTable) -> str:
+    if not table.rows:
+        return "No record names a workload, so there is no table of service by fault."
+    proved, failed = (
+        sum(any(c.state == state for c in row.cells) for row in table.rows) for state in ("proved", "failed")
+    )
+    return f"Real faults: {proved:,} of {len(table.rows):,} services survived one, and {failed:,} failed in one."
 
 
 def _show_faults(table: FaultTable) -> None:
-    console.say()
-    if not table.rows:
-        console.say("No record names a workload, so there is no table of service by fault.")
-    else:
-        counts = f"{table.count('proved'):,} proved, {table.count('failed'):,} failed, {table.count('never'):,} never"
-        console.say(f"Service by fault: {counts} proved.")
+    console.say(_fault_counts(table))
     numbers, runs, rows = table.commands(SERVICES), dict[tuple[str, str, str], str](), []
     for row in table.rows[:SERVICES]:
         cells = []
@@ -190,5 +198,5 @@ def _show_faults(table: FaultTable) -> None:
             console.say(f"[{', '.join(labels)}] {note}")
     if table.rows[SERVICES:]:
         console.say(f"{len(table.rows) - SERVICES:,} more services: see the page, or use --team or --namespace.")
-    for indent, line in _listed("", table.notes, ""):
-        console.say(indent + one_line(line))
+    for note in table.notes:
+        console.say(one_line(note))

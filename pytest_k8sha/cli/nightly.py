@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pytest_k8sha.cli import check_selection, console, options, run
+from pytest_k8sha.cli import check_selection, console, options, recorded_run, run
 from pytest_k8sha.cli.pytest_process import quiet_pytest
+from pytest_k8sha.cli.run_outcome import OTHER_ROWS
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError
 from pytest_k8sha.core.settings import Settings
 
@@ -30,7 +31,7 @@ SECONDS, COUNT = options.Seconds(), click.IntRange(min=1)
 @click.argument("selection", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
 @options.clusters
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
-@click.option("--whatif", is_flag=True, help="Also rehearse losses and an upgrade on a copy, as `k8sha whatif` does.")
+@click.option("--whatif", is_flag=True, help="Also rehearse losses and an upgrade on a copy, as `k8sha check` does.")
 @options.check_registry
 @click.option("--records", default="k8sha-records", metavar="FOLDER|s3://BUCKET/PREFIX", help="Where runs are stored.")
 @click.option("--keep", type=COUNT, default=30, metavar="N", help="How many nightly runs to keep.")
@@ -64,6 +65,7 @@ SECONDS, COUNT = options.Seconds(), click.IntRange(min=1)
 @click.option(
     "--silence", type=SECONDS, default=600, metavar="SECONDS", help="When a shard without a heartbeat counts as dead."
 )
+@click.option("--details", is_flag=True, help="Print every new problem in full, instead of one screen.")
 @options.debug
 def nightly(
     selection: tuple[str, ...],
@@ -94,6 +96,7 @@ def nightly(
     night: str | None,
     shard: str | None,
     silence: float,
+    details: bool = False,
 ) -> None:
     """Check clusters read-only, store the records, and notify about new findings.
 
@@ -159,7 +162,7 @@ def nightly(
             with failures.collected(), temporary.folder() as folder:
                 _write_reports(outcome, folder, team_pages=team_pages)
         with failures.collected():
-            _show(outcome, out)
+            _show(outcome, out, recorded_run.arguments([out], exceptions, team, namespace), details=details)
         link, team_link = ((text or "").replace("{night}", tonight.name) for text in (link, team_link))
         only_teams, early_errors = bool(of_teams) and not receivers, bool(failures.errors)
         delivered = only_teams or _notify(outcome, receivers, link)
@@ -289,14 +292,19 @@ def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:
         outcome.write_team_pages(folder)
 
 
-def _show(outcome: Outcome, out: Path) -> None:
-    from pytest_k8sha.reports import summary
+def _show(outcome: Outcome, out: Path, arguments: str, *, details: bool) -> None:
+    """After an error of the run, it prints everything, because the records in ``out`` may be missing."""
+    from pytest_k8sha.reports import summary, terminal
     from pytest_k8sha.reports.nightly import message
 
-    accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
-    overview = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted]
-    overview += [] if outcome.errors else [f"report: {out / 'index.html'}"]
-    for line in (*overview, "", message.title(outcome), *message.lines(outcome)):
+    report = [] if outcome.errors else [f"report: {out / 'index.html'}"]
+    if details or outcome.errors:
+        accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
+        lines = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted, *report]
+        lines += ["", message.title(outcome), *message.lines(outcome)]
+    else:
+        lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS)
+    for line in lines:
         console.say(line)
 
 

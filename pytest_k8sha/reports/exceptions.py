@@ -1,20 +1,31 @@
-"""``exceptions.yaml``: findings that a person has accepted, each until a date and for a reason.
+"""``exceptions.yaml``: problems and findings that a person has accepted, each until a date and for a reason.
 
-An exception covers one check on one cluster for one cause: its cause code or, where it has none, its text. Only its
-subject is a pattern. It never covers a failure that names no subject. One with the code ``inconclusive`` covers only a
-subject without a verdict. An exception also covers what remains when its cause narrows.
+An exception with ``problem`` covers one cause in a namespace or for an object, and its symptoms. It covers a finding
+that says more than the cause does, such as a permission, only if it lists that finding.
+
+An exception with ``check`` covers one check on one cluster for one cause: its cause code or, where it has none, its
+text. Only its subject is a pattern. One with the code ``inconclusive`` covers only a subject without a verdict. It also
+covers what remains when its cause narrows. No exception covers a failure that names no subject.
 """
 
 from __future__ import annotations
 
+import operator
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
-from pydantic import BeforeValidator, Field, ValidationInfo, field_validator
+from pydantic import (
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
@@ -31,39 +42,95 @@ from pytest_k8sha.reports.findings import (
     of_result,
     stable,
 )
+from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.problems.cause_table import cause_table
 from pytest_k8sha.reports.teams import may_hide
 
 if TYPE_CHECKING:
     from datetime import date
 
+    from pytest_k8sha.reports.history.tracker import Case
     from pytest_k8sha.reports.model import ReportModel
 
 _STAR = re.compile(r"(\\\*|\*)")
+_ALL_PORTS = "ingress-not-isolated"
+"""The cause code of pods without a NetworkPolicy. No further port can open to them."""
+_PROBLEM_KEYS = {"problem", "namespace", "object", "findings"}
+_REQUIRED = [["check", "cluster", "subject", "owner"], ["problem", "namespace"], ["problem", "object"]]
+_T = TypeVar("_T")
+_Optional = Annotated[_T, Field(exclude_if=operator.not_)]
 
 
-class Rule(Part):
-    """One exception."""
+class FindingPattern(Part):
+    """The keys that identify a finding."""
 
-    check: str = Field(min_length=1, description="the check's id, such as AVL-PDB-001")
-    cluster: str = Field(description="the cluster's name in the fleet; empty for a check across clusters")
-    uid: str = Field("", description="the uid of the cluster's kube-system namespace; restricts it to that cluster")
-    subject: str = Field(min_length=1, description=r"what breaks the rule; * stands for any text, \* for a star")
+    check: str = Field("", description="the check's id, such as AVL-PDB-001")
+    subject: str = Field("", description=r"what breaks the rule; * stands for any text, \* for a star")
     code: str = Field("", description="the finding's cause code, as `k8sha accept` writes it")
     cause: str = Field("", validate_default=True, description="the cause in words; compared only without a code")
     targets: list[str] = Field([], description="for open connections: the workloads and ports that were open")
-    reason: str = Field(min_length=1, description="why it is accepted")
-    owner: str = Field(min_length=1, description="who is responsible for it")
-    until: Date = Field(description="the last day on which it is accepted (UTC)")
 
     @field_validator("cause")
     @classmethod
     def _code_or_cause(cls, cause: str, info: ValidationInfo) -> str:
-        if not (cause or info.data.get("code")):
+        if info.data.get("check") and not (cause or info.data.get("code")):
             raise ValueError("an exception needs code or cause; `k8sha accept` writes both")
         return cause
 
+
+class Rule(FindingPattern):
+    """One exception: for the problems with one cause (`problem`), or for a finding (`check`)."""
+
+    model_config = ConfigDict(json_schema_extra={"anyOf": [{"required": [*keys]} for keys in _REQUIRED]})
+
+    problem: _Optional[str] = Field("", description="the name of a cause, such as single-replica")
+    namespace: _Optional[str] = Field("", description="with problem: all objects of this namespace, also later ones")
+    object: _Optional[str] = Field("", description="with problem: only this object, such as Deployment shop/web")
+    cluster: str = Field("", description="the cluster's name; empty for a check across clusters, or a problem on any")
+    uid: str = Field("", description="the uid of the cluster's kube-system namespace; restricts it to that cluster")
+    reason: str = Field(min_length=1, description="why it is accepted")
+    owner: str = Field("", description="who is responsible for it")
+    until: Date = Field(description="the last day on which it is accepted (UTC)")
+    findings: _Optional[list[FindingPattern]] = Field([], description="with problem: permissions, ports, other causes")
+
+    @model_validator(mode="after")
+    def _one_kind(self) -> Rule:
+        keys = {key for key in self.model_fields_set if getattr(self, key) or key == "cluster"}
+        is_mixed = keys & _PROBLEM_KEYS and keys & FindingPattern.model_fields.keys()
+        if is_mixed or not any(map(keys.issuperset, _REQUIRED)):
+            raise ValueError(
+                "an exception needs either problem with namespace or object, or check with cluster, subject and owner; "
+                f"this one has {', '.join(sorted(keys))}"
+            )
+        return self
+
     def __str__(self) -> str:
-        return f"until {self.until}, by {self.owner}: {self.reason}"
+        return f"until {self.until}{self.owner and f', by {self.owner}'}: {self.reason}"
+
+    @property
+    def scope(self) -> str:
+        """The subject, object or namespace that it applies to."""
+        return self.subject or self.object or f"namespace {self.namespace}"
+
+    @property
+    def label(self) -> str:
+        return f"{self.check or self.problem}{self.cluster and f' on {self.cluster}'}: {self.scope}"
+
+    def names(self, problem: Problem | Case, offender: Offender) -> bool:
+        """Whether it is an exception for this problem, of which ``offender`` is a finding."""
+        return (
+            self.problem == problem.cause
+            and self.cluster in {"", problem.cluster}
+            and self.namespace in {"", problem.namespace or offender.namespace}
+            and self.object in {"", problem.object}
+        )
+
+    def for_findings(self, offender: Offender) -> list[Rule]:
+        """Returns the exceptions for single findings that it has for the check and cluster of a finding."""
+        if not self.problem:
+            return [self] if (self.check, self.cluster) == (offender.check, offender.cluster) else []
+        listed = [f for f in self.findings if f.check == offender.check and self.cluster in {"", offender.cluster}]
+        return [self.model_copy(update={**dict(finding), "cluster": offender.cluster}) for finding in listed]
 
     def fits(self, offender: Offender, *, foreign: bool) -> bool:
         """Whether the check, cluster and subject are those of a finding, whatever its cause is."""
@@ -101,8 +168,9 @@ class Rule(Part):
         return [claim for claim in claims if narrowing.holder(claim) == narrowing.holder(offender.claim)]
 
     def same_finding(self, other: Rule) -> bool:
-        """Whether two exceptions are for the same finding, whatever their dates, owners and reasons."""
-        if any(getattr(self, name) != getattr(other, name) for name in ("check", "cluster", "uid", "subject")):
+        """Whether two exceptions are for the same finding or problem, whatever their dates, owners and reasons."""
+        keys = "problem", "namespace", "object", "check", "cluster", "uid", "subject"
+        if any(getattr(self, key) != getattr(other, key) for key in keys):
             return False
         return self.code == other.code if self.code and other.code else self.cause == other.cause
 
@@ -127,7 +195,7 @@ class ExceptionsFile(Part):
     """The file."""
 
     exceptions: Annotated[list[Rule], BeforeValidator(lambda value: [] if value is None else value)] = Field(
-        description="the accepted findings"
+        description="the accepted problems and findings"
     )
 
 
@@ -141,6 +209,8 @@ class Exceptions:
     """These findings fail again."""
     unused: list[tuple[Rule, str]] = field(default_factory=list)
     """Exceptions that cover no finding, with the reason."""
+    problems: int = 0
+    """How many problems are accepted with all of their findings."""
 
 
 def read(path: Path) -> list[Rule]:
@@ -151,18 +221,34 @@ def read(path: Path) -> list[Rule]:
 def rule_for(offender: Offender, model: ReportModel, *, until: date, reason: str, owner: str) -> Rule:
     """Returns an exception for one finding. On a cluster that k8sha did not create, it is tied to the cluster's UID."""
     uids = next((cluster.uids for cluster in model.clusters if cluster.name == offender.cluster), ())
-    return Rule(
-        check=offender.check,
-        cluster=offender.cluster,
-        uid=uids[0] if offender.cluster in foreign_clusters(model) and len(uids) == 1 else "",
-        subject=offender.name.replace("*", r"\*"),
-        code=offender.code,
-        cause=offender.cause,
-        targets=list(offender.targets),
-        reason=reason,
-        owner=owner,
-        until=until,
-    )
+    uid = uids[0] if offender.cluster in foreign_clusters(model) and len(uids) == 1 else ""
+    keys = dict(_pattern_of(offender, offender.cause))
+    return Rule(**keys, cluster=offender.cluster, uid=uid, reason=reason, owner=owner, until=until)
+
+
+def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
+    """Returns one exception, with these further keys, for problems with the same cause and cluster."""
+    further = {o.id: o for problem in chosen for o in problem.findings if not _is_implied(o, problem.cause)}
+    findings = [_pattern_of(o, "" if o.code else o.cause) for o in further.values()]
+    return Rule(problem=chosen[0].cause, cluster=chosen[0].cluster, findings=findings, **keys)
+
+
+def _pattern_of(o: Offender, cause: str) -> FindingPattern:
+    subject = o.name.replace("*", r"\*")
+    return FindingPattern(check=o.check, subject=subject, code=o.code, cause=cause, targets=list(o.targets))
+
+
+def _is_implied(offender: Offender, name: str) -> bool:
+    """Whether accepting the cause of a problem accepts this finding of it. It does not for permissions and ports, for a
+    symptom that is more urgent or does not always follow from the cause, and for a check without known causes."""
+    table = cause_table()
+    cause, row = table.causes.get(name), table.find(offender)
+    if cause is None or row is None or not offender.subject or cause.object == "binding":
+        return False
+    lists_access = offender.targets or narrowing.holder(offender.claim) != offender.name
+    if (lists_access and not offender.code.startswith(_ALL_PORTS)) or row[0].consequence < cause.consequence:
+        return False
+    return row[0].name not in {*cause.title_with, *cause.only_if, *cause.only_if_marked}
 
 
 def apply(model: ReportModel, rules: list[Rule], path: str = "", today: date | None = None) -> Exceptions:
@@ -171,52 +257,92 @@ def apply(model: ReportModel, rules: list[Rule], path: str = "", today: date | N
     outcome = Exceptions(path)
     foreign, uids = foreign_clusters(model), {cluster.name: cluster.uids for cluster in model.clusters}
     applicable = [rule for rule in rules if not rule.uid or uids.get(rule.cluster) == (rule.uid,)]
+    every = problems(replace(model)) if rules else []  # a copy, so that the model caches no totals yet
+    problem_of = {offender.id: problem for problem in every for offender in problem.findings}
     used: set[int] = set()
     for result in model.results:
-        candidates = [rule for rule in applicable if (rule.check, rule.cluster) == (result.name, result.cluster)]
+        candidates = [r for r in applicable if r.problem or (r.check, r.cluster) == (result.name, result.cluster)]
         if not candidates:
             continue
+        is_foreign = result.cluster in foreign
         failed = (index for index, finding in enumerate(result.findings) if finding.verdict is Verdict.FAILED)
-        subjects = dict(zip(failed, of_result(result, foreign=result.cluster in foreign), strict=False))
-        subjects |= inconclusive_subjects(result, foreign=result.cluster in foreign)
+        subjects = dict(zip(failed, of_result(result, foreign=is_foreign), strict=False))
+        subjects |= inconclusive_subjects(result, foreign=is_foreign)
         findings = list(result.findings)
         for index, offender in subjects.items():
-            covering = [rule for rule in candidates if rule.covers(offender, foreign=result.cluster in foreign)]
-            latest = max(covering, key=lambda rule: rule.until, default=None)
-            if offender.code not in {"", INCONCLUSIVE} and (latest is None or latest.until < today):
-                broader = _broader(offender, subjects.values(), candidates, today, foreign=result.cluster in foreign)
-                covering += broader
-                latest = min(broader, key=lambda rule: rule.until, default=latest)
-            used.update(map(id, covering))
-            valid = latest is not None and latest.until >= today
-            if latest:
-                (outcome.accepted if valid else outcome.expired).append((offender, latest))
-            findings[index] = replace(findings[index], accepted=str(latest) if valid else "")
+            problem = problem_of.get(offender.id)
+            matches = covering(candidates, offender, problem, subjects.values(), today, foreign=is_foreign)
+            used.update(map(id, matches))
+            valid = bool(matches) and matches[0].until >= today
+            if matches:
+                (outcome.accepted if valid else outcome.expired).append((offender, matches[0]))
+            findings[index] = replace(findings[index], accepted=str(matches[0]) if valid else "")
         result.findings = tuple(findings)
-    for rule in rules:
-        if id(rule) not in used and not may_hide(model, rule.check, rule.cluster, rule.subject):
-            outcome.unused.append((rule, _why_unused(rule, model, same_cluster=rule in applicable)))
+    accepted = {offender.id for offender, _ in outcome.accepted}
+    outcome.problems = sum(not p.omitted and all(o.id in accepted for o in p.findings) for p in every)
+    for rule in (rule for rule in rules if id(rule) not in used):
+        why = _why_no_problem(rule, model, every) if rule.problem else _why_unused(rule, model, applicable)
+        outcome.unused += [(rule, why)] if why else []
     return outcome
 
 
+def covering(
+    rules: Sequence[Rule],
+    offender: Offender,
+    problem: Problem | Case | None,
+    peers: Iterable[Offender],
+    today: date,
+    *,
+    foreign: bool,
+) -> list[Rule]:
+    """Returns the exceptions that cover a finding, expired or not. The date of the first one applies. ``peers`` are the
+    findings of the same check, cluster and run."""
+    parts = [(part, rule) for rule in rules for part in rule.for_findings(offender)]
+    matches = [rule for part, rule in parts if part.covers(offender, foreign=foreign)]
+    if problem and _is_implied(offender, problem.cause):
+        matches += [rule for rule in rules if rule.names(problem, offender)]
+    matches.sort(key=lambda rule: rule.until, reverse=True)
+    if offender.code in {"", INCONCLUSIVE} or (matches and matches[0].until >= today):
+        return matches
+    claims = [(claim, rule) for part, rule in parts for claim in part.claims(offender, foreign=foreign)]
+    return sorted(_broader(offender, peers, claims, today), key=lambda rule: rule.until) + matches
+
+
 def _broader(
-    offender: Offender, findings: Iterable[Offender], rules: list[Rule], today: date, *, foreign: bool
+    offender: Offender, findings: Iterable[Offender], claims: list[tuple[narrowing.Claim, Rule]], today: date
 ) -> list[Rule]:
     """Returns the exceptions that together cover a narrowed finding; expired ones only if the others do not suffice."""
-    claims = [(claim, rule) for rule in rules for claim in rule.claims(offender, foreign=foreign)]
     if not claims:
         return []
     current = [other.claim for other in findings if narrowing.holder(other.claim) == narrowing.holder(offender.claim)]
     for usable in ([(claim, rule) for claim, rule in claims if rule.until >= today], claims):
-        if covering := narrowing.covering(offender.claim, [claim for claim, _ in usable], current):
-            return [rule for claim, rule in usable if claim in covering]
+        if broader := narrowing.covering(offender.claim, [claim for claim, _ in usable], current):
+            return [rule for claim, rule in usable if claim in broader]
     return []
 
 
-def _why_unused(rule: Rule, model: ReportModel, *, same_cluster: bool) -> str:
-    if not same_cluster:
-        return f"the cluster {rule.cluster} of this report does not have the uid {rule.uid}"
+def _why_no_problem(rule: Rule, model: ReportModel, every: list[Problem]) -> str:
+    """Returns why an exception for a problem covers nothing. Empty unless the check that shows its cause ran for all
+    namespaces."""
+    if any(rule.names(problem, problem.findings[0]) for problem in every):
+        return "the problem has permissions, ports or other findings that it does not list: `k8sha accept` adds them"
+    cause = cause_table().causes.get(rule.problem)
+    check = next(iter(cause.checks if cause else [finding.check for finding in rule.findings]), "").partition(" ")[0]
+    results = [result for result in model.results if result.name == check and rule.cluster in {"", result.cluster}]
+    if not Coverage(results).complete or any(result.selection or result.namespaces for result in results):
+        return ""
+    return "the run found no such problem"
+
+
+def _why_unused(rule: Rule, model: ReportModel, applicable: list[Rule]) -> str:
+    """Empty if the exception's check did not run, or a filter may hide its finding."""
     results = [result for result in model.results if (result.name, result.cluster) == (rule.check, rule.cluster)]
+    if all(r.verdict is Verdict.NOT_EVALUATED for r in results) or may_hide(
+        model, rule.check, rule.cluster, rule.subject
+    ):
+        return ""
+    if rule not in applicable:
+        return f"the cluster {rule.cluster} of this report does not have the uid {rule.uid}"
     if not any(result.verdict in {Verdict.PASSED, Verdict.FAILED} for result in results):
         return "its check has no verdict on that cluster"
     foreign = rule.cluster in foreign_clusters(model)

@@ -12,7 +12,7 @@ from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.disaster_recovery.continuity import documents
 from pytest_k8sha.reports.exceptions import Rule, read
 
-HEAD = "# Findings that are accepted until a date. `k8sha accept` adds to them.\nexceptions:\n"
+HEAD = "# Problems and findings that are accepted until a date. `k8sha accept` adds to them.\nexceptions:\n"
 
 
 def add(path: Path, rules: Iterable[Rule]) -> None:
@@ -38,9 +38,9 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
             entries.append(data)
             existing.append(rule)
         else:
-            entries[position].update(
-                {name: data[name] for name in ("code", "targets", "reason", "owner", "until") if name in data}
-            )
+            entries[position].pop("findings", None)
+            renewed = "code", "targets", "reason", "owner", "until", "findings"
+            entries[position].update({name: data[name] for name in renewed if name in data})
     result = (before + yaml_io.dumped(yaml, document) + after).replace("\n", newline)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -63,7 +63,7 @@ def lines(model: ReportModel, n: int = 5, *, earlier: ReportModel | None = None)
     """Returns the terminal summary: the headline, the totals of each cluster, the ``n`` worst failures, and the changes
     since an ``earlier`` report."""
     text = [headline(model).text + "."]
-    for cluster in model.clusters:
+    for cluster in (c for c in model.clusters if c.name or c.totals.judged or c.totals.inconclusive):
         text.append(f"{cluster.label}: {verdicts(cluster)}")
         if cluster.unjudged:
             text.append(f"  {cluster.problem}")
@@ -140,18 +140,15 @@ def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:
 
 
 def accepted(exceptions: Exceptions, n: int = 5) -> list[str]:
-    """Summarizes the accepted findings, and lists the expired and unused exceptions."""
-    count, unused = plural(len(exceptions.accepted), "finding"), plural(len(exceptions.unused), "exception")
-    expired = f"{len(exceptions.expired)} with an expired exception"
-    text = [f"{exceptions.path}: {count} accepted, {expired}, {unused} unused"]
-    text += [
-        f"expired on {rule.until} ({rule.owner}): {_finding(offender)}" for offender, rule in exceptions.expired[:n]
-    ]
-    text += [
-        f"unused: {rule.check} on {rule.cluster or 'no cluster'}: {rule.subject}: {why}"
-        for rule, why in exceptions.unused[:n]
-    ]
-    return text
+    """Counts the accepted problems, and lists the expired and unused exceptions."""
+    expired = dict.fromkeys(
+        f"expired on {rule.until}{rule.owner and f' ({rule.owner})'}: {rule.label}" for _, rule in exceptions.expired
+    )
+    counts = [f"{plural(exceptions.problems, 'problem')} accepted"]
+    for count, state in ((len(expired), "expired"), (len(exceptions.unused), "unused")):
+        counts += [f"{plural(count, 'exception')} {state}"] if count else []
+    unused = [f"unused: {rule.label}: {why}" for rule, why in exceptions.unused[:n]]
+    return [f"{exceptions.path}: {', '.join(counts)}", *list(expired)[:n], *unused]
 
 
 def _finding(offender: Offender) -> str:

@@ -94,7 +94,7 @@ def test_from_the_installation_to_the_second_night(site: Site) -> None:
     with webhook(host=site.host) as hook:
         site.install("k8sha", {"K8SHA_NOTIFY": hook.url})
         site.start("k8sha", "first")
-        assert "every finding is new" in site.log("first")
+        assert "every problem is new" in site.log("first")
         site.cluster.resource("policy/v1", "PodDisruptionBudget").delete("web", "shop")
         site.start("k8sha", "second")
         assert "still open" in site.log("second")
@@ -116,7 +116,7 @@ def test_an_indexed_job_reports_the_shard_that_was_killed(site: Site, tmp_path: 
         env = {name.upper(): value for name, value in s3.KEYS.items()}
         env |= {"AWS_ENDPOINT_URL": f"http://{site.host}:{endpoint.rpartition(':')[2]}", "K8SHA_NOTIFY": hook.url}
         options = [f"--fleet={fleet}", "--shards=4", "--bucket=s3://bare/fleet"]
-        site.install("fleet", env, *options, "--", "AVL-PDB-001", "--silence=45", "--parallel=1")
+        site.install("fleet", env, *options, "--", "AVL-PDB-001", "--silence=45", "--parallel=1", "--details")
         site.start("fleet", "shards")
         site.cluster.resource("v1", "Pod").delete(site.pod("shards", 2), NAMESPACE, grace=0)
         site.secret("fleet-kubeconfig", {"config": yaml.safe_dump(kubeconfig)})  # no pod starts without it

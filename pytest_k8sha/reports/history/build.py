@@ -11,6 +11,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports import copies
+from pytest_k8sha.reports.exceptions import Rule, covering
 from pytest_k8sha.reports.fault_table.table import Collector
 from pytest_k8sha.reports.history.model import DAY, Expiry, History, Point
 from pytest_k8sha.reports.history.reevaluation import COPY_OF
@@ -21,8 +22,8 @@ from pytest_k8sha.reports.owners import Owners
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from pytest_k8sha.reports.exceptions import Rule
     from pytest_k8sha.reports.fault_table.evidence import Ref
+    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.history.nights import Sources
 
 
@@ -148,20 +149,23 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
 def _apply(history: History, path: Path, rules: list[Rule]) -> None:
     """Marks the accepted problems, and lists the exceptions that expire. An accepted problem is still open."""
     history.exceptions_file = str(path)
-    by_check: dict[tuple[str, str], list[Rule]] = {}
+    by_check: dict[str, list[Rule]] = {}
     for rule in rules:
-        by_check.setdefault((rule.check, rule.cluster), []).append(rule)
+        by_check.setdefault(rule.check, []).append(rule)
+    peers: dict[tuple[str, str], list[Offender]] = {}
+    for offender in (finding.offender for case in history.open for finding in case.findings.values()):
+        peers.setdefault((offender.check, offender.cluster), []).append(offender)
     covered: dict[int, dict[Case, None]] = {}
     superseded: set[int] = set()
     for case in history.open:
         ends, uid = [], case.uid.removeprefix(COPY_OF)
         for finding in (finding.offender for finding in case.findings.values()):
-            candidates = (r for r in by_check.get((finding.check, finding.cluster), ()) if r.uid in {"", uid})
-            covering = [rule for rule in candidates if rule.covers(finding, foreign=case.foreign)]
-            superseded.update(map(id, covering))
-            if latest := max(covering, key=lambda rule: rule.until, default=None):
-                covered.setdefault(id(latest), {})[case] = None
-                ends.append(latest.until)
+            candidates = [r for key in (finding.check, "") for r in by_check.get(key, ()) if r.uid in {"", uid}]
+            of_check = peers[finding.check, finding.cluster]
+            if matches := covering(candidates, finding, case, of_check, history.today, foreign=case.foreign):
+                superseded.update(map(id, matches))
+                covered.setdefault(id(matches[0]), {})[case] = None
+                ends.append(matches[0].until)
         if len(ends) == len(case.findings) and min(ends) >= history.today:
             history.accepted[case] = min(ends)
     filtered = bool(history.teams or history.namespaces)

@@ -70,6 +70,7 @@ class Case:
     closed: datetime | None = None
     changes: list[tuple[int, tuple[str, bool] | None]] = field(default_factory=list)
     """From which night on it had which severity, and whether it was evaluated. None ends the case."""
+    cause: str = ""
 
 
 @dataclass(frozen=True)
@@ -223,7 +224,7 @@ class Tracker:
         self, case: Case, problem: Problem, tonight: _Tonight, earlier: dict[tuple[str, str], OpenFinding]
     ) -> None:
         case.title, case.object, case.namespace = problem.title, problem.object, problem.namespace
-        case.team = problem.team
+        case.team, case.cause = problem.team, problem.cause
         case.causes.add(problem.findings[0].id)
         for offender in problem.findings:
             finding = earlier.get((case.uid, offender.id)) or self._start(tonight, case.uid, offender)

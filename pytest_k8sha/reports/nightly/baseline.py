@@ -145,6 +145,8 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
     for offender in absent:
         tonight = results.get((offender.check, offender.cluster), [])
         inapplicable = tonight and all(r.verdict is Verdict.NOT_EVALUATED and not is_open(r) for r in tonight)
+        if offender.check.startswith(copies.REHEARSALS):  # without a copy, it says nothing about the cluster
+            inapplicable = False
         coverage = coverages[offender.check, offender.cluster]
         resolved = (inapplicable or coverage.complete) and not coverage.left_out(offender) and not model.missing
         (outcome.resolved if resolved else pending).append(offender)

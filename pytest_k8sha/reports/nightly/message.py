@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
@@ -13,7 +13,10 @@ from pytest_k8sha.reports.findings import Offender, foreign_clusters, inconclusi
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.model import SEVERITIES
-from pytest_k8sha.reports.problems import Problem, TodoItem, todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.reports.screen import Part, cut, fit, rows
+from pytest_k8sha.reports.screen_lists import listing
+from pytest_k8sha.reports.terminal import Overview, reference
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.outcome import Outcome
@@ -87,19 +90,11 @@ def title(outcome: Outcome) -> str:
 def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
     """Yields unchecked clusters, the to-do list of new problems, inconclusive checks, and the report's location."""
     yield from _first([f"ERROR {_short(error)}" for error in outcome.errors], limit, "error")
-    problems = [f"NOT CHECKED {cluster}: {_short(problem)}" for cluster, problem in outcome.problems.items()]
-    yield from _first(problems, limit, "cluster")
+    yield from _first(_unchecked(outcome), limit, "cluster")
     new_problems = outcome.new_problems()
     yield from _todo(outcome, new_problems, limit)
-    reasons: dict[str, list[str]] = {}
-    for cluster, change in outcome.changes.items():
-        for result in change.unjudged:
-            reason = missing_right(result) or _short(open_question(result))
-            reasons.setdefault(f"on {cluster}: {reason}", []).append(result.name)
-        for result in change.grown:
-            yield f"{result.name} on {cluster} has {result.failed_subjects:,} findings; the record keeps only a part"
-    yield from _first([f"NO VERDICT {listed(checks, SHOWN)} {why}" for why, checks in reasons.items()], limit, "reason")
-    yield from _first(_known_causes(outcome), limit, "cause")
+    yield from _first(_without_verdict(outcome), limit, "check")
+    yield from _first(_known_causes(outcome), limit, "reason")
     yield _totals(outcome)
     if outcome.model.filter_notice:
         yield outcome.model.filter_notice
@@ -107,38 +102,80 @@ def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
     yield from _next_steps(outcome, new_problems)
 
 
+def screen(outcome: Outcome, arguments: str, closing: Sequence[str], limit: int) -> list[str]:
+    """Returns what changed and why the night fails, and then the result as `k8sha run` shows it, in ``limit`` rows.
+    ``arguments`` select the night's records in other commands."""
+    new = todo_list(outcome.new_problems()) if _has_earlier(outcome) else []
+    accept = f"To accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"
+    gaps = f"k8sha findings --not-evaluated{arguments}"
+    parts = [
+        Part([(0, [cut(title(outcome), 2)])]),
+        listing(_unchecked(outcome), gaps),
+        listing([f"NEW [{reference(item)}] {item.title}" for item in new], f"k8sha findings{arguments}"),
+        listing(_without_verdict(outcome), gaps),
+        listing(_known_causes(outcome), f"k8sha accept{arguments}"),
+        Part([(1, [accept] if outcome.fails(outcome.level) and not outcome.problems else [])]),
+        Part([(0, [_totals(outcome), ""])]),
+    ]
+    changes = fit(parts, limit // 2)
+    overview = Overview(outcome.model, exceptions=outcome.exceptions, arguments=arguments, closing=closing)
+    return [*changes, *overview.lines(limit - rows(changes))]
+
+
+def _unchecked(outcome: Outcome) -> list[str]:
+    return [f"NOT CHECKED {cluster}: {_short(problem)}" for cluster, problem in outcome.problems.items()]
+
+
+def _without_verdict(outcome: Outcome) -> list[str]:
+    """Names the checks that have become inconclusive, and those with more findings than a record keeps."""
+    reasons: dict[str, list[str]] = {}
+    grown = []
+    for cluster, change in outcome.changes.items():
+        for result in change.unjudged:
+            subjects = inconclusive_subjects(result, foreign=cluster in foreign_clusters(outcome.model)).values()
+            reason = missing_right(result) or _unaccepted(subjects) or _short(open_question(result))
+            reasons.setdefault(f"on {cluster}: {reason}", []).append(result.name)
+        for result in change.grown:
+            count = f"{result.failed_subjects:,} findings"
+            grown.append(f"{result.name} on {cluster} has {count}; the record keeps only a part")
+    return grown + [f"NO VERDICT {listed(checks, SHOWN)} {why}" for why, checks in reasons.items()]
+
+
+def _unaccepted(subjects: Iterable[Offender]) -> str:
+    """Describes the first subject that is not accepted, with its id for `k8sha accept`. Empty if there is none."""
+    if not (unaccepted := [offender for offender in subjects if not offender.accepted]):
+        return ""
+    first, rest = unaccepted[0], f" and {len(unaccepted) - 1:,} more" if unaccepted[1:] else ""
+    return _short(f"{first.subject} ({first.id}){rest}: {first.seen}")
+
+
 def _known_causes(outcome: Outcome) -> list[str]:
     """Names what fails the run, although it is not new."""
-    new_ids = {offender.id for _, offender in outcome.new}
     if outcome.level == "new":
-        return [
-            f"EXPIRED on {rule.until}: the exception for {o.check} on {o.cluster}: {_short(o.subject)} ({o.id})"
-            for o, rule in (outcome.exceptions.expired if outcome.exceptions else ())
-            if o.id not in new_ids
-        ]
+        new_ids = {offender.id for _, offender in outcome.new}
+        expired = [rule for o, rule in outcome.exceptions.expired if o.id not in new_ids] if outcome.exceptions else []
+        return list(
+            dict.fromkeys(f"EXPIRED on {rule.until}: the exception for {_short(rule.label)}" for rule in expired)
+        )
     causes, foreign = [], foreign_clusters(outcome.model)
     for result in threshold.failing(outcome.model, outcome.level):
         is_foreign, prefix = result.cluster in foreign, f"FAILS --fail-on {outcome.level}: {result.name}"
-        for state, subjects in (
-            ("failed", of_result(result, foreign=is_foreign)),
-            ("is inconclusive", inconclusive_subjects(result, foreign=is_foreign).values()),
-        ):
-            if unaccepted := [o for o in subjects if not o.accepted]:
-                first, rest = unaccepted[0], f" and {len(unaccepted) - 1:,} more" if unaccepted[1:] else ""
-                finding = _short(": ".join(filter(None, [first.subject, first.seen])))
-                causes.append(f"{prefix} {state} on {result.cluster}: {finding} ({first.id}){rest}")
-                break
+        if subject := _unaccepted(of_result(result, foreign=is_foreign)):
+            causes.append(f"{prefix} failed on {result.cluster}: {subject}")
+        elif subject := _unaccepted(inconclusive_subjects(result, foreign=is_foreign).values()):
+            causes.append(f"{prefix} is inconclusive on {result.cluster}: {subject}")
         else:
             causes.append(f"{prefix} has no complete verdict on {result.cluster}: {_short(open_question(result))}")
     return causes
 
 
 def _todo(outcome: Outcome, new_problems: list[Problem], limit: int | None, team: str = "") -> list[str]:
-    entries = enumerate(todo_list(new_problems), 1)
+    items = todo_list(new_problems)
+    entries = enumerate(items[:limit], 1)
     new_ids = {offender.id for _, offender in outcome.new}
     texts = [f"{number}. " + "\n".join(_entry(outcome, item, new_ids, limit, team)) for number, item in entries]
-    rest = len(texts) - len(texts[:limit])
-    return texts[:limit] + ([f"and {plural(rest, 'further cause')} in the report"] if rest else [])
+    rest = sum(len(item.problems) for item in items[len(texts) :])
+    return texts + ([f"and {plural(rest, 'further problem')} in the report"] if rest else [])
 
 
 def _entry(outcome: Outcome, item: TodoItem, new_ids: set[str], limit: int | None, team: str) -> Iterator[str]:
@@ -159,7 +196,7 @@ def _entry(outcome: Outcome, item: TodoItem, new_ids: set[str], limit: int | Non
     if why := next((result.why for result in outcome.model.results if result.name == first.check), ""):
         yield f"Why it matters: {_short(why)}"
     label, command = ("Patch", "fix") if any(problem.fix for problem in item.problems) else ("Details", "explain")
-    yield f"{label}: {commands.command('k8sha {} {} {}', command, item.cause, _team_option(team))}"
+    yield f"{label}: {commands.command('k8sha {} {} {}', command, reference(item), _team_option(team))}"
     yield ""
 
 
@@ -171,8 +208,6 @@ def _next_steps(outcome: Outcome, new_problems: list[Problem], team: str = "") -
     if not new_problems:
         return
     problem = new_problems[0]
-    new_ids = {offender.id for _, offender in outcome.new}
-    finding = next(finding for finding in problem.findings if finding.id in new_ids)
     name = problem.cluster or next(iter(outcome.changes))
     is_twin = any(view.name == name and copies.is_twin(view.facts) for view in outcome.model.clusters)
     cluster = f"{name}={'twin' if is_twin else 'context'}:CONTEXT"
@@ -180,30 +215,40 @@ def _next_steps(outcome: Outcome, new_problems: list[Problem], team: str = "") -
     if not is_twin and any(offender.on_copy for _, offender in outcome.new):
         run += " -- --k8sha-whatif"
     yield f"These commands read your last run, which also verifies a fix: {run}"
-    accept = commands.command("k8sha accept {} --until DATE --reason TEXT", finding.id)
-    yield f"To accept a finding, after that run: {accept}"
+    accept = commands.command("k8sha accept {} --until DATE --reason TEXT", problem.id)
+    yield f"To accept a problem, after that run: {accept}"
+
+
+def _has_earlier(outcome: Outcome) -> bool:
+    return any(outcome.night.baseline.of(cluster).night for cluster in outcome.changes)
 
 
 def _totals(outcome: Outcome, team: str = "") -> str:
-    if not any(outcome.night.baseline.of(cluster).night for cluster in outcome.changes):
-        return "No earlier nightly run completed, so every finding is new."
-    changes = outcome.changes.values()
-    resolved = sum(not team or o.team == team for change in changes for o in change.resolved)
+    """Counts the problems of earlier nights. One is resolved when none of its findings is left."""
+    if not _has_earlier(outcome):
+        return "No earlier nightly run completed, so every problem is new."
+    tonight = {finding.id: problem.id for problem in problems(outcome.model) for finding in problem.findings}
+    ids = {k: v for name in outcome.changes for k, v in outcome.night.baseline.of(name).problem_ids.items()} | tonight
+
+    def problem_ids(findings: Iterable[Offender]) -> set[str]:
+        return {ids.get(o.id, o.id) for o in findings if not team or o.team == team}
+
     new_ids = {offender.id for _, offender in outcome.new}
     earlier = [o for name in outcome.changes for o in outcome.unresolved(name) if o.id not in new_ids]
-    earlier = [offender for offender in earlier if not team or offender.team == team]
-    if not earlier:
-        return f"Earlier findings: {resolved} resolved."
-    confirmed = {offender.id for change in changes for offender in change.unchanged}
-    unchecked = sum(offender.id not in confirmed for offender in earlier)
-    note = f" ({unchecked} not checked again)" if unchecked else ""
-    oldest = min(offender.since[:10] for offender in earlier)
-    return f"Earlier findings: {resolved} resolved, {len(earlier)} still open{note}, the oldest since {oldest}."
+    still_open, current = problem_ids(earlier), set(tonight.values())
+    resolved = len(
+        problem_ids(o for change in outcome.changes.values() for o in change.resolved) - still_open - current
+    )
+    if not still_open:
+        return f"Earlier problems: {resolved} resolved."
+    note = f" ({unchecked} not checked again)" if (unchecked := len(still_open - current)) else ""
+    oldest = min(o.since[:10] for o in earlier if not team or o.team == team)
+    return f"Earlier problems: {resolved} resolved, {len(still_open)} still open{note}, the oldest since {oldest}."
 
 
 def _first(texts: list[str], limit: int | None, noun: str) -> list[str]:
     rest = len(texts) - len(texts[:limit])
-    return texts[:limit] + ([f"and {plural(rest, f'further {noun}')} in the report and the log"] if rest else [])
+    return texts[:limit] + ([f"and {plural(rest, f'further {noun}')} in the report"] if rest else [])
 
 
 def _short(text: str) -> str:

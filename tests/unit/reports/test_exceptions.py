@@ -71,12 +71,12 @@ def test_an_accepted_finding_is_shown_as_accepted() -> None:
     ],
 )
 def test_an_exception_covers_nothing_but_what_it_names(changes: dict[str, str]) -> None:
-    """Another check, cluster, subject, cause or day: the finding fails, and the exception is reported."""
+    """Another check, cluster, subject, cause or day: the finding fails. The exception is reported if its check ran."""
     model = model_of(failed(WEB), east="uid-1")
     outcome = judged(model, **changes)
     assert (outcome.accepted, model.totals.accepted) == ([], 0)
     assert headline(model).text == "1 check failed on east"
-    assert len(outcome.unused) + len(outcome.expired) == 1
+    assert len(outcome.unused) + len(outcome.expired) == changes.keys().isdisjoint({"check", "cluster"})
 
 
 def test_the_last_day_counts() -> None:
@@ -127,7 +127,7 @@ def test_a_record_cannot_say_that_its_findings_are_accepted() -> None:
 def test_exceptions_that_have_ended_or_cover_nothing_are_reported() -> None:
     """With the reason: repaired, not judged, or broken for another cause."""
     ended = judged(model_of(failed(WEB)), until="2026-12-01")
-    assert f"expired on 2026-12-01 (shop-team): AVL-PDB-001 on east: {WEB}: {NO_BUDGET}" in accepted(ended)
+    assert f"expired on 2026-12-01 (shop-team): AVL-PDB-001 on east: {WEB}" in accepted(ended)
     for model, why in (
         (model_of(result("passed", "AVL-PDB-001")), "the check has no such finding: remove the exception"),
         (model_of(result("inconclusive", "AVL-PDB-001")), "its check has no verdict on that cluster"),
@@ -221,7 +221,7 @@ def test_the_command_lists_accepts_and_reports(tmp_path: Path, monkeypatch: pyte
     (rule,) = read(Path("exceptions.yaml"))
     assert (rule.subject, rule.cause, rule.uid, rule.owner) == (WEB, NO_BUDGET, "uid-1", "shop-team")
     assert len(invoke("accept").output.splitlines()) == 2
-    assert "exceptions.yaml: 1 finding accepted" in invoke("report", "k8sha-out").output
+    assert "exceptions.yaml: 1 problem accepted" in invoke("report", "k8sha-out").output
     assert id_ in Path("k8sha-out/index.html").read_text()
     for wrong, message in (
         (["AVL-PDB-001", *words], "the check has 2 findings"),

@@ -45,14 +45,14 @@ class Site:
     nights: int = 0
     facts: dict[str, Any] = field(default_factory=dict)
 
-    def night(self, data: dict[str, Any] | None, *options: str) -> Result:
+    def night(self, data: dict[str, Any] | list[dict[str, Any]] | None, *options: str) -> Result:
         def observe(name: str, path: Path, earlier: Path | None) -> None:
             if data is None:
                 raise ProgramFailed("no answer")
             with Record(path, f"run-{self.nights}-{name}") as record:
                 record.append("run.start", {"clusters": [name]})
                 record.append("cluster", {"name": name, "uid": self.uid, "made": False, **self.facts})
-                for item in (result("passed", "AVL-API-001"), data):
+                for item in (result("passed", "AVL-API-001"), *(data if isinstance(data, list) else [data])):
                     record.append("result", {**item, "cluster": name})
                 record.append("run.end", {"other_failures": 0})
 
@@ -78,7 +78,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
 
 def test_only_a_new_finding_notifies(site: Site) -> None:
     """Also where its check failed before, and again when it comes back; with subject, cause, remedy and reason."""
-    assert "every finding is new" in site.alarm(failed(WEB))
+    assert "every problem is new" in site.alarm(failed(WEB))
     assert not site.alarm(failed(WEB))
     text = site.alarm(failed(WEB, NEW, remedy="add a budget", why="a drain stops it"))
     assert text.startswith("k8sha on east: 1 new problem (1 high)")

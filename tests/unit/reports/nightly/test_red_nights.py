@@ -106,7 +106,7 @@ def test_sigterm_is_notified(site):
 def test_a_known_cause_is_named_every_night(site, data, cause):
     site.night(data, ANY)
     done = site.night(data, ANY)
-    (line,) = [line for line in done.stdout.splitlines() if line.startswith("FAILS")]
+    (line,) = [line for line in done.stdout.splitlines() if line.startswith("FAILS --fail-on")]
     assert done.exit_code == 1
     assert all(part in line for part in (CHECK, "east", cause, *acceptable().values()))
 
