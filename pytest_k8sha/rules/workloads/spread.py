@@ -20,7 +20,7 @@ from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
-from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload, is_ready
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload, is_ready
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.replacements import ONE_REPLICA, replaceable
 from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
@@ -41,6 +41,11 @@ ZONES_UNKNOWN = "it is not known whether the cluster has two zones"
 COMPARED = 10
 """The number of other workloads that are examined for a selector that matches many."""
 
+_ZONE_CODES = (
+    *("spread-not-enforced", "spread-selector-mismatch", "spread-selector-too-broad", "spread-counts-old-pods"),
+    *("node-selector", "untolerated-taints", "volume-affinity", "pod-affinity"),
+)
+
 
 @for_any_kind
 def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
@@ -56,11 +61,22 @@ def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
     impact="observe",
     why="The scheduler ignores a preference when it does not fit, and a constraint that selects other pods has no "
     "effect: all replicas may share one node.",
-    remedy="Use topologySpreadConstraints with whenUnsatisfiable: DoNotSchedule and nodeTaintsPolicy: Honor on "
-    "hostname and zone. First check that node selectors and existing volumes allow more than one node and zone.",
+    remedy="Add a topologySpreadConstraint with whenUnsatisfiable: DoNotSchedule and nodeTaintsPolicy: Honor over "
+    "zones, or over nodes if there is one zone. Use ScheduleAnyway for a second one, or the two can block a drain. "
+    "First check that node selectors and existing volumes allow more than one node and zone.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: spread_constraints(manifests.inventory),
-    causes=[Cause("not-spread")],
+    causes=[
+        Cause("not-spread"),
+        Cause(
+            "not-spread-over-zones",
+            "loss",
+            "{object} can have all replicas in one zone",
+            code="missing-spread-constraint:zone",
+            absorbs=["replicas-colocated", "below-min-available"],
+        ),
+        *(Cause("not-spread-over-zones", code=f"{code}:zone") for code in _ZONE_CODES),
+    ],
     on_copy="configuration",
 )
 def check_constraints(inventory: Inventory, judge: Judge) -> None:
@@ -100,6 +116,8 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     unzoned = key == ZONE and not topology.zoned
     if unzoned and (topology.nodes or not terms):
         return Finding.skipped(subject, ONE_ZONE if topology.nodes else ZONES_UNKNOWN, about=workload)
+    if reason := _kept_apart(topology, workload, key):
+        return Finding.passed(subject, reason, about=workload)
     if terms and not effective:
         selectors = "; ".join(
             f"{_described(term, replicas)} selects "
@@ -115,6 +133,10 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
         observation = f"{_described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
         if unzoned:
             return Finding.skipped(subject, ZONES_UNKNOWN, about=workload)
+        zones = placed(topology.inventory, workload, ZONE).keys() - {UNKNOWN}
+        if key == ZONE and len(zones) > 1 and any(t.key == HOST and t.binds(replicas) for t in terms_of(workload)):
+            note = f"its spread is required over nodes and preferred over zones; it now runs in {len(zones)} zones"
+            return Finding.skipped(subject, note, about=workload)
         return failure("spread-not-enforced", observation)
     # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
     scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
@@ -126,6 +148,14 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
     if gaps[0] and all(gaps):
         return failure(*gaps[0])
     return Finding.passed(subject, binding[0].description, about=workload, field=CONSTRAINTS)
+
+
+def _kept_apart(topology: Topology, workload: Workload, key: str) -> str:
+    """What else keeps the replicas from sharing one domain: their volumes, or for nodes, the spread over zones."""
+    if (count := len({tie.domain for tie in topology.ties(workload, key).values()})) > 1:
+        return f"its volumes tie the replicas to {count} {PLACES[key]}s"
+    is_implied = key == HOST and _constrained(topology, workload, ZONE).is_passed
+    return "it is spread over zones, and so over nodes" if is_implied else ""
 
 
 def _described(term: Term, replicas: int) -> str:

@@ -95,9 +95,11 @@ def _can_deadlock(planner: Planner, workload: Workload) -> bool:
     """Whether the zone constraint can require a zone in which the node constraint allows no further pod.
 
     This happens once each node of the smallest zone has a pod while a larger zone still has an empty node. A
-    StatefulSet starts from its current placement, so zones of equal size do not rule it out.
+    StatefulSet starts from its current placement, so zones of equal size do not rule it out. Neither do they
+    while one node is drained.
     """
-    sizes, scaler = planner.nodes_by_zone(workload).values(), planner.inventory.indexes.autoscaler_of(workload)
+    sizes, scaler = sorted(planner.nodes_by_zone(workload).values()), planner.inventory.indexes.autoscaler_of(workload)
+    sizes[0] = max(1, sizes[0] - 1)
     most = max(REPLICAS, workload.replicas, value_at(scaler, "spec.maxReplicas") or 0)
     if workload.kind == "Deployment" and min(sizes) == max(sizes):
         return False

@@ -10,7 +10,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import spread
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE
-from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, verdicts, workload
+from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, thing, verdicts, workload
 
 MINE = {"matchLabels": {"app": "web"}}
 OTHERS = {"matchLabels": {"app": "x"}}
@@ -40,11 +40,13 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
             "spread-not-enforced",
         ),
         (
-            {"topologySpreadConstraints": [constraint(HOST, maxSkew=3), constraint(ZONE, maxSkew=2)]},
+            {"topologySpreadConstraints": [constraint(HOST, maxSkew=3), constraint(ZONE, maxSkew=3)]},
             False,
-            True,
+            False,
             "spread-not-enforced",
         ),
+        ({"topologySpreadConstraints": [constraint(HOST, maxSkew=3), constraint(ZONE, maxSkew=2)]}, True, True, ""),
+        ({"affinity": anti(ZONE)}, True, True, ""),
         (
             {"topologySpreadConstraints": [constraint(HOST, labelSelector=OTHERS)]},
             False,
@@ -71,6 +73,38 @@ def test_only_a_binding_wish_about_its_own_pods_counts(
     assert not code or code in [one.code.partition(":")[0] for one in bad(seen)]
 
 
+@pytest.mark.parametrize(("places", "ok"), [((0, 1, 2), None), ((0, 3, 6), False)])
+def test_required_over_nodes_and_preferred_over_zones(places: tuple[int, ...], ok: bool | None) -> None:
+    """That is a note while the replicas run in several zones, and a failure over zones alone once they do not."""
+    affinity = anti(HOST)["podAntiAffinity"] | anti(ZONE, "preferred")["podAntiAffinity"]
+    web = workload(pod={"affinity": {"podAntiAffinity": affinity}})
+    found = inventory(web, nodes=nodes(9), pods=pods(web, *(f"node-{place}" for place in places)))
+    assert [one.ok for one in spread.spread_constraints(found)] == [True, ok]
+
+
+@pytest.mark.parametrize(
+    ("key", "values", "expected"),
+    [
+        (ZONE, ["zone-0", "zone-1"], [True, True]),
+        (HOST, ["node-0", "node-3"], [True, False]),
+        (ZONE, ["zone-0", "zone-0"], [False, False]),
+    ],
+)
+def test_volumes_keep_replicas_apart(key: str, values: list[str], expected: list[bool]) -> None:
+    """Replicas whose volumes are in two zones, or on two nodes, cannot share one."""
+    db = workload(kind="StatefulSet", replicas=2)
+    running, objects = pods(db, "node-0", "node-3"), []
+    for index, (pod, value) in enumerate(zip(running, values, strict=True)):
+        pod["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": f"data-{index}"}}]
+        terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
+        volume = thing("PersistentVolume", nodeAffinity={"required": {"nodeSelectorTerms": terms}})
+        claim = thing("PersistentVolumeClaim", f"data-{index}", volumeName=f"disk-{index}")
+        objects += [claim, volume | {"metadata": {"name": f"disk-{index}"}}]
+    found = inventory(db, nodes=nodes(6), pods=running)
+    found.objects = lambda _, kind: [obj for obj in objects if obj["kind"] == kind]
+    assert [one.ok for one in spread.spread_constraints(found)] == expected
+
+
 def test_one_zone_is_no_matter_of_zones() -> None:
     """On a cluster with one zone the rule about zones does not apply; one replica has nothing to spread."""
     found = inventory(workload(), workload("one", replicas=1), nodes=nodes(3, zones=1))
@@ -91,20 +125,20 @@ def test_required_anti_affinity_needs_one_place_more() -> None:
     """Three replicas on three nodes cannot be replaced; on four they can."""
     found = workload(pod={"affinity": anti(HOST)})
     assert [one.ok for one in spread.replaceable(inventory(found))] == [False]
-    assert [one.ok for one in spread.replaceable(inventory(found, nodes=nodes(4)))] == [True]
+    assert [one.ok for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))] == [True]
 
 
 def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
     """A tainted control plane beside three nodes leaves no room for a fourth pod, unless the pods tolerate the taint:
     by their template, or by what admission gave them."""
-    made, four = workload(pod={"affinity": anti(HOST)}), nodes(4)
+    made, four = workload(pod={"affinity": anti(HOST)}), nodes(4, zones=4)
     four[3]["spec"] = {"taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}]}
-    everything = [{"operator": "Exists"}]
+    tolerations = [{"key": CONTROL_PLANE, "operator": "Exists"}]
     assert [one.ok for one in spread.replaceable(inventory(made, nodes=four))] == [False]
-    tolerant = workload(pod={"affinity": anti(HOST), "tolerations": everything})
+    tolerant = workload(pod={"affinity": anti(HOST), "tolerations": tolerations})
     assert [one.ok for one in spread.replaceable(inventory(tolerant, nodes=four))] == [True]
     admitted = pods(made, "node-0")
-    admitted[0]["spec"]["tolerations"] = everything
+    admitted[0]["spec"]["tolerations"] = tolerations
     assert [one.ok for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))] == [True]
 
 
