@@ -10,9 +10,15 @@ from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from tests.integration.whatif import source_objects as build
 from tests.integration.whatif.source_objects import HOST, REQUIRED, ZONE, Object
 
-STYLES = ("roomy", "uniform", "mixed")
+STYLES = ("roomy", "uniform", "mixed", "combined", "owners")
 """``roomy``: any node has room for all pods, and a workload has one placement rule. ``uniform``: nodes are tight, and
-pods differ only in their priority. ``mixed``: nodes are tight, and sizes, rules and exceeded quotas are combined."""
+pods differ only in their priority. ``mixed``: nodes are tight, and sizes, rules and exceeded quotas are combined.
+``combined``: any node has room, and a workload has several rules, volumes with a limit for each node, and an update
+strategy. ``owners``: any node has room, and each kind of owner has a budget."""
+CUSTOM_OWNERS = ("Herd", "Flock")
+"""Only the first has a scale subresource. `LiveSetUp` acts as their operator."""
+OWNERS = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Job", "DaemonSet", "Pod", *CUSTOM_OWNERS)
+DRIVER = "disk.example.com"
 MAX_NODES = 6
 PRIORITY_CLASSES = [
     build.manifest("scheduling.k8s.io/v1", "PriorityClass", f"priority-{value}", value=value) for value in range(3)
@@ -24,7 +30,33 @@ _BUDGETS = (
     {"minAvailable": 2},
     {"minAvailable": "50%"},
 )
+_STRATEGIES = ((1, 0), (0, 1), (1, 1))
+"""maxSurge and maxUnavailable."""
 _UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
+
+
+def _definition(kind: str, *, scalable: bool) -> Object:
+    scale = {"scale": {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}}
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    version = {
+        "name": "v1",
+        "served": True,
+        "storage": True,
+        "schema": schema,
+        "subresources": scale if scalable else {},
+    }
+    names = {"kind": kind, "plural": f"{kind.lower()}s"}
+    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}
+    return build.manifest(
+        "apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{names['plural']}.example.com", spec=spec
+    )
+
+
+CLUSTER_OBJECTS = [
+    *PRIORITY_CLASSES,
+    *(_definition(kind, scalable=kind == CUSTOM_OWNERS[0]) for kind in CUSTOM_OWNERS),
+    build.manifest("storage.k8s.io/v1", "CSIDriver", DRIVER, spec={"attachRequired": False}),
+]
 
 
 @dataclass
@@ -42,6 +74,11 @@ class SetUp:
     def namespace(self) -> str:
         return f"seed-{self.seed}"
 
+    @property
+    def rolling(self) -> list[Object]:
+        """The workloads that a rollout restarts."""
+        return [obj for obj in self.objects if obj["kind"] in {"Deployment", "StatefulSet"}]
+
     def targets(self, fault: str) -> tuple[str, ...]:
         """The nodes that a fault hits."""
         rng = random.Random(f"{self.seed} {fault}")  # noqa: S311 - reproducible
@@ -55,7 +92,7 @@ class SetUp:
         pods move one after another, so each choice and its timing can restrict the next."""
         traits = " ".join(self.traits[workload])
         is_sequential = any(trait in traits for trait in ("spread", "podAffinity", "OrderedReady"))
-        return self.style != "mixed" and not (fault in {"drain", "upgrade"} and is_sequential)
+        return self.style not in {"mixed", "combined"} and not (fault in {"drain", "upgrade"} and is_sequential)
 
 
 def generate(seed: int) -> SetUp:
@@ -64,8 +101,17 @@ def generate(seed: int) -> SetUp:
     for index in range(rng.randint(3, MAX_NODES)):
         dedicated = "blue" if style != "uniform" and index > 1 and rng.random() < 0.25 else ""
         labels = {"setup": setup.namespace, ZONE: f"s{seed}-{zones[index % len(zones)]}", "pool": dedicated or "shared"}
-        cpu = rng.choice((64, 96) if style == "roomy" else (2, 3, 4))
+        cpu = rng.choice((2, 3, 4) if style in {"uniform", "mixed"} else (64, 96))
         setup.nodes.append(build.node(1 + seed % 100 * MAX_NODES + index, f"s{seed}-n{index}", labels, cpu, dedicated))
+    if style == "combined":
+        setup.objects += [_volume_limit(name_of(node), rng.choice((1, 2, 8))) for node in setup.nodes]
+        for _ in range(rng.randint(4, 6)):
+            _add_combined(setup, rng)
+        return setup
+    if style == "owners":
+        for kind in OWNERS:
+            _add_owner(setup, rng, kind)
+        return setup
     setup.spare_quota = rng.choice((None, None, None, 0, 3, -1 if style == "mixed" else 0))
     for _ in range(rng.randint(4, 6)):
         add_workload(setup, rng)
@@ -100,19 +146,101 @@ def add_workload(setup: SetUp, rng: random.Random, container: Object | None = No
         setup.objects.append(build.manifest("v1", kind, path, build.app(path), spec=pod))
     else:
         setup.objects.append(build.workload(kind, path, pod, **spec))
-        # If a pod is replaced under its name at once, the disruption controller counts it as evicted for 2 minutes.
-        setup.objects[-1]["spec"]["template"]["metadata"]["annotations"] = {"k8sha.dev/stop-after": "300ms"}
-        for number in range(0 if is_uniform else rng.choices((0, 1, 2), (9, 10, 1))[0]):
-            limit = rng.choice(_BUDGETS)
-            setup.objects.append(build.budget(f"{path}-{number}", build.app(path), **limit))
-            traits.append(str(limit))
+        count = 0 if is_uniform else rng.choices((0, 1, 2), (9, 10, 1))[0]
+        traits += _add_budgets(setup, path, [rng.choice(_BUDGETS) for _ in range(count)])
     setup.traits[build.app(path)["app"]] = traits
+
+
+def _add_combined(setup: SetUp, rng: random.Random) -> None:
+    path, pod = f"{setup.namespace}/w{len(setup.traits)}", _small_pod(setup, rng)
+    kind, spec = rng.choice(("Deployment", "Deployment", "StatefulSet")), {"replicas": rng.randint(2, 8)}
+    traits, rules = [kind], _rules(setup, rng, path, pod)
+    for rule in rng.sample([rule for rule in rules if not rule.startswith("spread")], rng.randint(0, 2)):
+        pod |= rules[rule] | {"affinity": pod.get("affinity", {}) | rules[rule].get("affinity", {})}
+        traits.append(rule)
+    for key in rng.choice(((), (HOST,), (ZONE,), (HOST, ZONE), (HOST, ZONE), (HOST, ZONE))):
+        fields = {"nodeTaintsPolicy": rng.choice(("Honor",) * 5 + ("Ignore",)), "maxSkew": rng.choice((1, 1, 1, 2))}
+        fields |= rng.choice(({}, {}, {}, {"minDomains": rng.randint(2, 3)}))
+        fields |= rng.choice(({}, {"matchLabelKeys": ["pod-template-hash"]})) if kind == "Deployment" else {}
+        pod.setdefault("topologySpreadConstraints", []).append(build.spread(path, key, **fields))
+        traits.append(f"spread by {key} {fields}")
+    mode, zones = rng.choice(("", "", "ReadWriteOnce", "ReadWriteOncePod")), [labels_of(n)[ZONE] for n in setup.nodes]
+    claims = []
+    if kind == "StatefulSet":
+        spec["podManagementPolicy"] = "Parallel"
+        if mode:
+            spec |= {"replicas": rng.randint(2, 4), "volumeClaimTemplates": [build.claim_template()]}
+            claims = [f"{path.replace('/', '/data-')}-{ordinal}" for ordinal in range(spec["replicas"])]
+    else:
+        rolling = dict(zip(("maxSurge", "maxUnavailable"), rng.choice(_STRATEGIES), strict=True))
+        spec["strategy"] = {"rollingUpdate": rolling}
+        traits.append(str(rolling))
+        if mode == "ReadWriteOncePod":  # simulated nodes would let two nodes mount a ReadWriteOnce volume
+            spec["replicas"], claims = 1, [f"{path}-data"]
+            pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claims[0].partition("/")[2]}}]
+    for claim in claims:
+        source = {"csi": {"driver": DRIVER, "volumeHandle": claim}}
+        for obj in build.volume(claim, ZONE, rng.choice(zones), source):
+            setup.objects.append(obj | {"spec": obj["spec"] | {"accessModes": [mode]}})
+    setup.objects.append(build.workload(kind, path, pod, **spec))
+    traits += [f"{mode} volumes"] * bool(claims) + _add_budgets(
+        setup, path, [{"maxUnavailable": 1}] * rng.randint(0, 1)
+    )
+    setup.traits[build.app(path)["app"]] = traits
+
+
+def _add_owner(setup: SetUp, rng: random.Random, kind: str) -> None:
+    path, pod = f"{setup.namespace}/w{len(setup.traits)}", _small_pod(setup, rng)
+    obj = build.workload(kind, path, pod, replicas=rng.randint(1, 3))
+    template = obj["spec"]["template"]
+    if kind == "ReplicationController":
+        obj |= {"apiVersion": "v1", "spec": obj["spec"] | {"selector": build.app(path)}}
+    elif kind == "DaemonSet":
+        del obj["spec"]["replicas"]
+        pod["tolerations"] = [build.taint("blue")]
+    elif kind == "Job":  # without retries, since its controller would wait up to minutes before each
+        template["metadata"]["annotations"] = {"k8sha.dev/complete-after": "24h"}
+        pod["restartPolicy"] = "Never"
+        obj |= {"apiVersion": "batch/v1", "spec": {"backoffLimit": 0, "template": template}}
+    elif kind == "Pod":
+        obj = build.manifest("v1", kind, path, build.app(path), spec=pod)
+    elif kind in CUSTOM_OWNERS:
+        obj |= {"apiVersion": "example.com/v1", "spec": {"replicas": obj["spec"]["replicas"], "member": template}}
+    elif kind == "StatefulSet":
+        obj["spec"]["podManagementPolicy"] = "Parallel"
+    setup.objects.append(obj)
+    limits = [rng.choice((*_BUDGETS, {"maxUnavailable": 1}, {"minAvailable": 0}))]
+    setup.traits[build.app(path)["app"]] = [kind, *_add_budgets(setup, path, limits)]
+
+
+def _small_pod(setup: SetUp, rng: random.Random) -> Object:
+    return {
+        "containers": [build.container("app")],
+        "nodeSelector": {"setup": setup.namespace},
+        "terminationGracePeriodSeconds": 1,
+        "tolerations": [build.taint("blue")] * rng.randint(0, 1) + [_UNREACHABLE | {"tolerationSeconds": 4}],
+    }
+
+
+def _add_budgets(setup: SetUp, path: str, limits: Sequence[Object]) -> list[str]:
+    """Adds them to the last object, and returns their traits."""
+    if template := setup.objects[-1]["spec"].get("template"):
+        # If a pod is replaced under its name at once, the disruption controller counts it as evicted for 2 minutes.
+        template["metadata"].setdefault("annotations", {})["k8sha.dev/stop-after"] = "300ms"
+    setup.objects += [build.budget(f"{path}-{n}", build.app(path), **limit) for n, limit in enumerate(limits)]
+    return list(map(str, limits))
+
+
+def _volume_limit(node: str, count: int) -> Object:
+    drivers = [{"name": DRIVER, "nodeID": node, "allocatable": {"count": count}}]
+    return build.manifest("storage.k8s.io/v1", "CSINode", node, spec={"drivers": drivers})
 
 
 def _rules(setup: SetUp, rng: random.Random, path: str, pod: Object) -> dict[str, Object]:
     """The placement rules to draw from, each as fields of the pod spec."""
     first, second = map(labels_of, rng.sample(setup.nodes, 2))
-    port = {"containerPort": 8080, "hostPort": 20000 + (0 if setup.style == "mixed" else len(setup.traits))}
+    is_shared = setup.style in {"mixed", "combined"}
+    port = {"containerPort": 8080, "hostPort": 20000 + (0 if is_shared else len(setup.traits))}
     rules: dict[str, Object] = {
         "no rule": {},
         "host port": {"containers": [pod["containers"][0] | {"ports": [port]}]},
@@ -125,7 +253,7 @@ def _rules(setup: SetUp, rng: random.Random, path: str, pod: Object) -> dict[str
         rules[f"selects a {domain}"] = {"nodeSelector": pod["nodeSelector"] | {key: first[key]}}
         rules[f"nodeAffinity by {domain}"] = {"affinity": {"nodeAffinity": {REQUIRED: terms}}}
         for rule in ("podAffinity", "podAntiAffinity"):
-            other = rng.choice((path, "w0")) if setup.style == "mixed" else path
+            other = rng.choice((path, "w0")) if is_shared else path
             rules[f"{rule} to {other} by {domain}"] = {"affinity": build.affinity(rule, other, key)}
         for policy in ("Honor", "Ignore"):
             constraint = build.spread(path, key, nodeTaintsPolicy=policy, maxSkew=(skew := rng.choice((1, 1, 2))))

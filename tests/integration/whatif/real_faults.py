@@ -2,30 +2,38 @@
 
 from __future__ import annotations
 
-from collections import Counter
+import math
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.objects import condition, is_being_deleted, is_ready, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import annotations_of, condition, is_being_deleted, is_ready, labels_of, name_of
 from pytest_k8sha.clusters.providers.base import Faults
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from tests.integration.whatif.random_setups import SetUp
-from tests.integration.whatif.source_objects import TIMEOUT, Object, create, manifest
+from tests.integration.whatif.random_setups import CUSTOM_OWNERS, OWNERS, SetUp
+from tests.integration.whatif.source_objects import TIMEOUT, Object, create, manifest, owned_by
 
 _UNREACHABLE = "node.kubernetes.io/unreachable"
 _OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoSchedule"}
 """With this effect, it releases the pods that are stuck in Terminating, and evicts no others."""
+RESTART = {"spec": {"template": {"metadata": {"annotations": {"example.com/restarted": "true"}}}}}
+"""The patch that starts a rollout."""
+QUOTA = "the quota is used up"
+_UNCOUNTABLE = {"Job", "DaemonSet", CUSTOM_OWNERS[1]}
+"""The owners without a scale subresource."""
 
 
 @dataclass
 class Observation:
-    """The ready replicas of each workload, and the workloads whose budgets blocked a drain."""
+    """The ready replicas of each workload, and the workloads whose budgets blocked a drain or whose rollout is stuck.
+    ``refusals`` has the reasons why pods of a workload were not created or scheduled."""
 
     ready: Counter[str]
     blocked: set[str] = field(default_factory=set)
+    refusals: dict[str, set[str]] = field(default_factory=dict)
 
 
 class LiveSetUp:
@@ -36,15 +44,18 @@ class LiveSetUp:
         self._skip_grace_period = skip_grace_period
         self.setup, self._client, self._faults, self._namespace = setup, client, faults, setup.namespace
         self._pods, self._nodes = client.resource("v1", "Pod"), client.resource("v1", "Node")
-        self._workloads = {name_of(obj): obj for obj in setup.objects if obj["apiVersion"] == "apps/v1"}
-        self._replicas = {name: obj["spec"]["replicas"] for name, obj in self._workloads.items()}
+        self._workloads = {name_of(obj): obj for obj in setup.objects if obj["kind"] in {*OWNERS} - {"Pod", "Job"}}
+        self._replicas = {name: obj["spec"].get("replicas", len(setup.nodes)) for name, obj in self._workloads.items()}
+        self._refusals: defaultdict[str, set[str]] = defaultdict(set)
+        self._rolling: list[str] = []
         self._lost: Sequence[str] = ()
         self._cordoned: Sequence[str] = ()
         self._quota: int | None = None
 
     def install(self) -> None:
-        objects = [obj for obj in self.setup.objects if obj["kind"] != "Pod"]
-        create(self._client, [manifest("v1", "Namespace", self._namespace), *objects])
+        objects = [obj for obj in self.setup.objects if obj["kind"] not in {"Pod", "Job"}]
+        created = create(self._client, [manifest("v1", "Namespace", self._namespace), *objects])
+        self._workloads |= {name_of(obj): obj for obj in created if obj["kind"] in CUSTOM_OWNERS}
         claims = self._client.resource("v1", "PersistentVolumeClaim")
         self._wait(
             "claims are bound", lambda: all(c["status"]["phase"] == "Bound" for c in claims.list(self._namespace))
@@ -59,6 +70,8 @@ class LiveSetUp:
         for pod in bare:
             if not self._pods.find(name_of(pod), self._namespace):
                 self._wait("the deleted quota has no effect", lambda pod=pod: self._create_within_quota(pod))
+        for job in (obj for obj in self.setup.objects if obj["kind"] == "Job"):
+            self._wait("the Job has a pod", lambda job=job: self._run_again(job))
         ready = self._settle()
         while short := {_workload(pod) for pod in self._pods.list(self._namespace, fields="spec.nodeName=")}:
             for name in short:
@@ -69,6 +82,8 @@ class LiveSetUp:
             self._quota = max(0, ready.total() + self.setup.spare_quota)
             spec = {"hard": {"pods": str(self._quota)}}
             create(self._client, [manifest("v1", "ResourceQuota", f"{self._namespace}/pods", spec=spec)])
+        self._wait("the budgets count the current pods", self._budgets_are_current)
+        self._refusals = defaultdict(set)
         return ready
 
     def heal(self) -> None:
@@ -90,21 +105,39 @@ class LiveSetUp:
         )
         for node in nodes:
             self._wait("the node is out of service", lambda node=node: self._fence(node, on=True))
-        return Observation(self._settle())
+        return Observation(self._settle(), refusals=self._refusals)
 
     def drain(self, nodes: Sequence[str]) -> Observation:
         self._cordon(nodes)
         blocked = {name for node in nodes for name in self._evict_all(node)}
-        return Observation(self._settle(), blocked)
+        return Observation(self._settle(), blocked, self._refusals)
 
     def upgrade(self, nodes: Sequence[str]) -> Observation:
-        result = Observation(Counter())
+        result = Observation(Counter(), refusals=self._refusals)
         for node in nodes:
             self._cordon([node])
             result.blocked |= self._evict_all(node)
             self._cordon(())
             result.ready = self._settle()
         return result
+
+    def roll_out(self, _: Sequence[str] = ()) -> Observation:
+        """Restarts each Deployment and StatefulSet. `prepare` cannot undo that."""
+        self._rolling = [name_of(obj) for obj in self.setup.rolling]
+        for name in self._rolling:
+            self._patch(name, RESTART)
+        ready, pods = self._settle(), self._pods.list(self._namespace)
+        updated = Counter(_workload(pod) for pod in pods if _is_updated(pod) and is_ready(pod))
+        return Observation(ready, {n for n in self._rolling if updated[n] < self._replicas[n]}, self._refusals)
+
+    def _run_again(self, job: Object) -> bool:
+        """Replaces a Job that has failed. Returns whether it has a pod."""
+        jobs, name = self._client.resource("batch/v1", "Job"), name_of(job)
+        if not (current := jobs.find(name, self._namespace)):
+            create(self._client, [job])
+        elif condition(current, "Failed").get("status") == "True":
+            jobs.delete(name, self._namespace, missing_ok=True)
+        return any(_workload(pod) == name and not is_being_deleted(pod) for pod in self._pods.list(self._namespace))
 
     def _mark_not_ready(self, nodes: Sequence[str]) -> None:
         options = {"subresource": "status", "content_type": "application/strategic-merge-patch+json"}
@@ -116,8 +149,10 @@ class LiveSetUp:
             self._nodes.patch(node, unknown, **options)
 
     def _evict_all(self, node: str) -> set[str]:
-        """Like ``kubectl drain --force``, but gives up once the cluster is at rest and refuses every eviction."""
-        remaining = self._pods.list(self._namespace, fields=f"spec.nodeName={node}")
+        """Like ``kubectl drain --force --ignore-daemonsets``, but gives up once the cluster is at rest and refuses
+        every eviction."""
+        pods = self._pods.list(self._namespace, fields=f"spec.nodeName={node}")
+        remaining = [pod for pod in pods if self._kind(_workload(pod)) != "DaemonSet"]
         while remaining:
             self._wait("the budgets count the current pods", self._budgets_are_current)
             refused = {pod["metadata"]["uid"] for pod in remaining if not self._evict(pod)}
@@ -145,7 +180,10 @@ class LiveSetUp:
             name, status = budget["spec"]["selector"]["matchLabels"]["app"], budget["status"]
             expected = {"currentHealthy": ready[name], "disruptedPods": None}
             if ready[name] and not isinstance(budget["spec"].get("minAvailable"), int):
-                expected["expectedPods"] = self._replicas[name]
+                if self._kind(name) in _UNCOUNTABLE:
+                    assert condition(budget, "DisruptionAllowed").get("reason") == "SyncFailed", status
+                    continue
+                expected["expectedPods"] = self._replicas.get(name, 0)  # a pod without an owner is not counted
             if {key: status.get(key) for key in expected} != expected:
                 # When a pod with two budgets changes, the controller updates only one of them.
                 stale.append(budgets.patch(name_of(budget), _resync(), self._namespace)["status"])
@@ -166,12 +204,21 @@ class LiveSetUp:
             )
             bound = {pod["metadata"]["uid"]: pod for pod in pods if pod["spec"].get("nodeName")}
             if len(bound) == len(pods) or bound.keys() == previous:
+                self._record_refusals(pods)
                 return Counter(_workload(pod) for pod in bound.values() if pod["spec"]["nodeName"] not in self._lost)
             previous = bound.keys()
             for pod in pods:
                 if pod["metadata"]["uid"] not in bound:
                     self._pods.delete(name_of(pod), self._namespace, missing_ok=True)
         raise AssertionError(f"the pods of {self._namespace} keep moving")
+
+    def _record_refusals(self, pods: list[Object]) -> None:
+        for pod in (pod for pod in pods if not pod["spec"].get("nodeName")):
+            self._refusals[_workload(pod)].add(condition(pod, "PodScheduled")["message"].partition("preemption:")[0])
+        if self._quota is not None and len(pods) >= self._quota:
+            counts = Counter(map(_workload, pods))
+            for name in (n for n in self._workloads if counts[n] < self._replicas[n] or n in self._rolling):
+                self._refusals[name].add(QUOTA)
 
     def _pods_at_rest(self) -> list[Object]:
         pods = self._pods.list(self._namespace)
@@ -189,14 +236,24 @@ class LiveSetUp:
                 assert condition(pod, "PodScheduled").get("reason") == "Unschedulable", f"{name} is being scheduled"
                 assert not pod["status"].get("nominatedNodeName"), f"{name} is preempting"
         is_full = self._quota is not None and len(pods) >= self._quota
-        for name in self._workloads:
-            if not (is_full or self._is_reconciled(name, [pod for pod in pods if _workload(pod) == name])):
-                if self.setup.spare_quota is not None:  # ends the controller's backoff after a rejection
+        for name, obj in self._workloads.items():
+            own = [pod for pod in pods if _workload(pod) == name]
+            if not self._is_reconciled(name, own, is_full=is_full):
+                if obj["kind"] in CUSTOM_OWNERS:
+                    create(self._client, [_member(obj) for _ in range(self._replicas[name] - len(own))])
+                elif self.setup.spare_quota is not None:  # ends the controller's backoff after a rejection
                     self._patch(name, _resync())
-                raise AssertionError(f"{name} is being scaled")
+                raise AssertionError(f"{name} is being scaled or updated")
         return pods
 
-    def _is_reconciled(self, name: str, pods: list[Object]) -> bool:
+    def _is_reconciled(self, name: str, pods: list[Object], *, is_full: bool) -> bool:
+        obj, replicas = self._workloads[name], self._replicas[name]
+        if name in self._rolling and obj["kind"] == "Deployment":
+            return not can_progress(obj, replicas, pods, is_full=is_full)
+        if name in self._rolling and sum(map(is_ready, pods)) == replicas:
+            return all(map(_is_updated, pods))
+        if is_full:
+            return True
         if self._workloads[name]["spec"].get("podManagementPolicy") == "OrderedReady":
             by_name = {name_of(pod): pod for pod in pods}
             for ordinal in range(self._replicas[name]):
@@ -230,10 +287,32 @@ class LiveSetUp:
         return {(taint["key"], taint["effect"]) for taint in taints if taint["key"].startswith("node.kubernetes.io/")}
 
     def _patch(self, workload: str, patch: Object) -> None:
-        self._client.resource("apps/v1", self._workloads[workload]["kind"]).patch(workload, patch, self._namespace)
+        obj = self._workloads[workload]
+        self._client.resource(obj["apiVersion"], obj["kind"]).patch(workload, patch, self._namespace)
+
+    def _kind(self, workload: str) -> str:
+        return self.setup.traits[workload][0]
 
     def _wait(self, expectation: str, probe: Callable[[], object]) -> None:
         eventually(probe, what=f"{self._namespace}: {expectation}", timeout=TIMEOUT)
+
+
+def can_progress(deployment: Object, replicas: int, pods: list[Object], *, is_full: bool) -> bool:
+    """Whether the Deployment controller may still create a new pod or delete an old one (``rolloutRolling``)."""
+    defaults = {"maxSurge": math.ceil(replicas / 4), "maxUnavailable": replicas // 4}
+    limits, new = deployment["spec"].get("strategy", {}).get("rollingUpdate", defaults), sum(map(_is_updated, pods))
+    can_create = new < replicas and len(pods) < replicas + limits["maxSurge"] and not is_full
+    return can_create or (new < len(pods) and sum(map(is_ready, pods)) > replicas - limits["maxUnavailable"])
+
+
+def _is_updated(pod: Object) -> bool:
+    return RESTART["spec"]["template"]["metadata"]["annotations"].items() <= annotations_of(pod).items()
+
+
+def _member(owner: Object) -> Object:
+    """A new pod of a custom owner."""
+    template, path = owner["spec"]["member"], f"{owner['metadata']['namespace']}/{nonce(name_of(owner))}"
+    return owned_by(owner, manifest("v1", "Pod", path, labels_of(template), spec=template["spec"]))
 
 
 def _workload(pod: Object) -> str:
