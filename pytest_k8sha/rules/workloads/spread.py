@@ -23,7 +23,7 @@ from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload, is_ready
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.replacements import ONE_REPLICA, replaceable
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
+from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, described, own_labels, terms_of
 from pytest_k8sha.rules.workloads.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
@@ -120,7 +120,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
         return Finding.passed(subject, reason, about=workload)
     if terms and not effective:
         selectors = "; ".join(
-            f"{_described(term, replicas)} selects "
+            f"{described(term, replicas)} selects "
             + (text(term.selector) if term.selector else "no pod of its namespace")
             for term in terms
         )
@@ -130,7 +130,7 @@ def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
         return failure("missing-spread-constraint", f"no constraint spreads it over {domain}s")
     cause = confinement(topology, workload, key)
     if not binding and not (unzoned and cause):
-        observation = f"{_described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
+        observation = f"{described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
         if unzoned:
             return Finding.skipped(subject, ZONES_UNKNOWN, about=workload)
         zones = placed(topology.inventory, workload, ZONE).keys() - {UNKNOWN}
@@ -158,12 +158,6 @@ def _kept_apart(topology: Topology, workload: Workload, key: str) -> str:
     return "it is spread over zones, and so over nodes" if is_implied else ""
 
 
-def _described(term: Term, replicas: int) -> str:
-    if term.hard and term.max_skew >= replicas:
-        return f"{term.description} with maxSkew {term.max_skew}, for {replicas} replicas,"
-    return term.description
-
-
 def _gap(topology: Topology, workload: Workload, term: Term) -> tuple[str, str, str, str] | None:
     """The code, observation, remedy and field if a constraint also counts other pods, which can balance a domain that
     has all replicas: those of another workload, or the old pods during a rolling update."""
@@ -177,7 +171,7 @@ def _gap(topology: Topology, workload: Workload, term: Term) -> tuple[str, str, 
                 f"its labelSelector {text(term.selector)} also counts the pods of {other}, so its own "
                 f"replicas may share one {domain}"
             ),
-            f"set {term.field}.labelSelector to {_own_labels(workload)}",
+            f"set {term.field}.labelSelector to {own_labels(workload)}",
             f"{term.field}.labelSelector",
         )
     strategy, replicas = workload.spec.get("strategy") or {}, inventory.wanted(workload)
@@ -213,11 +207,6 @@ def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Wor
     return None
 
 
-def _own_labels(workload: Workload) -> str:
-    """The workload's selector; other labels of its pods, such as a version, may change."""
-    return text(workload.spec.get("selector") or {"matchLabels": workload.labels})
-
-
 def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart: bool = False) -> str:
     """Removes what confines the workload, then adds a constraint unless it has one."""
     domain, replicas = PLACES[key], topology.inventory.wanted(workload)
@@ -234,7 +223,7 @@ def _spread_remedy(topology: Topology, workload: Workload, key: str, *, restart:
         step = (
             f"{f'change {existing} to' if existing else f'add to {CONSTRAINTS}'}: topologyKey: {key}, maxSkew: 1, "
             f"whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, "
-            f"labelSelector: {_own_labels(workload)}{revision}"
+            f"labelSelector: {own_labels(workload)}{revision}"
         )
         steps += [*_preconditions(topology, workload, key, confined=bool(cause)), step]
     elif gap := _gap(topology, workload, binding[0]):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.clusters.kube.selectors import selects, text
 from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 
 if TYPE_CHECKING:
@@ -78,6 +78,18 @@ def terms_of(workload: Workload) -> Iterator[Term]:
             selector = affinity_selector(workload, item)
             selects_self = selects(selector, workload.labels)
             yield Term(item, ANTI_AFFINITY, f"podAntiAffinity {name}", name == "required", selector, selects_self)
+
+
+def described(term: Term, replicas: int) -> str:
+    """The description of a term, with its maxSkew if that is too high to have an effect."""
+    if term.hard and term.max_skew >= replicas:
+        return f"{term.description} with maxSkew {term.max_skew}, for {replicas} replicas,"
+    return term.description
+
+
+def own_labels(workload: Workload) -> str:
+    """The workload's selector; other labels of its pods, such as a version, may change."""
+    return text(workload.spec.get("selector") or {"matchLabels": workload.labels})
 
 
 def affinity_selector(workload: Workload, term: Object) -> Object | None:
