@@ -40,9 +40,8 @@ REMEDIES: dict[Admission, str] = {
         "first allow the sources that connect today, because all others are dropped at once; then give {space} a "
         "NetworkPolicy that selects every pod (podSelector: {{}}) with policyTypes [Ingress]"
     ),
-    "everybody": "name the source's namespace in the rule, by a label that its users cannot set: every namespace can "
-    "give its pods any label",
-    "named": "remove the tenant from the rule; or, if intended, declare it as a visitor (expects.visitors)",
+    "everybody": "admit only the namespaces that connect today to {space}",
+    "named": "remove the tenant from {rules}; or, if intended, declare it as a visitor (expects.visitors)",
 }
 CODES: dict[Admission, str] = {
     "not isolated": "ingress-not-isolated",
@@ -68,6 +67,7 @@ CODES: dict[Admission, str] = {
             "exposed",
             "{object} {has|have} a network policy that lets other tenants in",
             object="namespace",
+            remedy="Limit each rule that the findings name to the namespaces and pods that need to connect.",
         ),
         Cause("no-default-deny", code="ingress-not-isolated"),
     ],
@@ -118,19 +118,20 @@ def _judge_target(
     unused: dict[str, str],
     isolation: Callable[[str], Isolation | None],
 ) -> None:
-    """Source tenants with the same access, for the same reason, share a finding."""
+    """Source tenants with the same access, for the same reason, share a finding. Pods that no policy isolates and
+    rules that admit too much are separate findings, because each needs its own remedy."""
     judge = about(judge, ObjectRef.for_name(target.name, "Tenant"))
     sources = {tenant.name: tenant for tenant in connections.tenants}
-    groups: dict[tuple[object, ...], list[str]] = {}
-    certain: dict[str, list[Opening]] = {}
+    groups: dict[tuple[object, ...], dict[str, list[Opening]]] = {}
     undecided: dict[str, list[str]] = {}
     closed = []
     for source, source_openings in openings.items():
         doubts = [(o, connections.doubts(sources[source], o)) for o in source_openings if not o.declared]
-        certain[source] = [opening for opening, reasons in doubts if not reasons]
-        if certain[source]:
-            key = tuple(dict.fromkeys((str(o.target), o.port, o.why[-1], o.admission) for o in certain[source]))
-            groups.setdefault(key, []).append(source)
+        if certain := [opening for opening, reasons in doubts if not reasons]:
+            for is_isolated in (False, True):
+                if part := [o for o in certain if (o.admission != "not isolated") is is_isolated]:
+                    key = tuple(dict.fromkeys((str(o.target), o.port, o.why[-1], o.admission) for o in part))
+                    groups.setdefault(key, {})[source] = part
         elif doubts:
             undecided.setdefault(_undecided("open", (reasons for _, reasons in doubts)), []).append(source)
         elif possibly_open := connections.possibly_open(sources[source], target):
@@ -139,12 +140,12 @@ def _judge_target(
             closed.append(source)
     for text, names in undecided.items():
         judge.unsure(_subject(names, target), text, related=_tenants(names))
-    for names in groups.values():
-        undeclared = certain[names[0]]
+    for by_source in groups.values():
+        names, undeclared = [*by_source], next(iter(by_source.values()))
         spaces = {opening.target.pod.namespace.name: None for opening in undeclared}
         hints = [f"{policy}: {reason}" for policy, reason in unused.items() if policy.split("/")[0] in spaces]
         admission = min((opening.admission for opening in undeclared), key=[*REMEDIES].index)
-        remedy = REMEDIES[admission].format(space=", ".join(spaces))
+        remedy = _remedy([opening for part in by_source.values() for opening in part], ", ".join(spaces))
         if hints and admission == "not isolated":
             remedy = f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
         code = f"{CODES[admission]}:{','.join(sorted({opening.port for opening in undeclared}))}"
@@ -166,6 +167,17 @@ def _judge_target(
         )
     if closed:
         judge.ok(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
+
+
+def _remedy(openings: Sequence[Opening], spaces: str) -> str:
+    remedies: list[str] = []
+    for admission, remedy in REMEDIES.items():
+        if matching := [opening for opening in openings if opening.admission == admission]:
+            rules = [*dict.fromkeys(rule for opening in matching for rule in opening.rules)]
+            mistakes = [f"{rule.name} {rule.mistake}" for rule in rules if admission == "everybody"]
+            names = listed([rule.name for rule in rules], SHOWN) if rules else "the rule"
+            remedies += mistakes or [remedy.format(space=spaces, rules=names)]
+    return "; also ".join(remedies)
 
 
 def _admits_all_namespaces(reachability: Reachability, spaces: Iterable[str]) -> bool:

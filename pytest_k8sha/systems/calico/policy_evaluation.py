@@ -24,7 +24,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import ACTIONS, CompiledPolicy, not_isolated
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, tier
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, tier, without_source
 from pytest_k8sha.systems.calico.selector_language import has, parse
 
 if TYPE_CHECKING:
@@ -168,6 +168,7 @@ class Calico(NetworkPlugin):
                     all_of([selects, self._rule(rule, name, namespace)]),
                     ACTIONS[rule["action"]],
                     f"{field}: allowed by {name}, rule {number}",
+                    rule=_allow_rule(f"spec.{field}[{number}] of {name}", rule),
                 )
                 for number, rule in enumerate(spec.get(field) or ())
                 if rule["action"] != "Log"
@@ -227,6 +228,10 @@ def _validate(rule: Object) -> None:
 
 def _with_negation(field: str, negated: str) -> list[tuple[str, Callable[[Condition], Condition]]]:
     return [(field, lambda condition: condition), (negated, negate)]
+
+
+def _allow_rule(name: str, rule: Object) -> AllowRule:
+    return AllowRule(name) if rule.get("source") else without_source(name, "source")
 
 
 def _opaque(name: str, doubt: Condition) -> CompiledPolicy:

@@ -24,7 +24,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allow_all
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, without_source
 from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, rejections
 
 if TYPE_CHECKING:
@@ -104,7 +104,10 @@ class Cilium(NetworkPlugin):
         for key, value in (("enable-policy", "never"), ("policy-audit-mode", "true")):
             if self._settings.get(key, "").lower() == value:
                 why = f"{direction.lower()}: Cilium enforces no policy, because {key} is {value} in cilium-config"
-                return {self.name: (allow_all(why),)}
+                setting = AllowRule(
+                    f"{key} in cilium-config", f"is {value}: test the policies, then let Cilium enforce them"
+                )
+                return {self.name: (Step(when=True, action="allow", why=why, rule=setting),)}
         policies = [policy for scope in ("", namespace) for policy in self._policies.get((scope, direction), ())]
         if self._settings.get("enable-k8s-networkpolicy") != "false":
             for name, isolates, steps in kubernetes.network_policies(namespace, direction, self._cidrs_match_pods):
@@ -133,19 +136,19 @@ class Cilium(NetworkPlugin):
             selector = selector.model_copy(update={"match_labels": labels})
         selects = assign(selected(selector, subject), self._label)
         allow, deny = spec.get(field) or (), spec.get(f"{field}Deny") or ()
-        allows, denies = (any_of(self._rule(r, name, namespace, direction) for r in rules) for rules in (allow, deny))
+        allows, denials = ([self._rule(r, name, namespace, direction) for r in rules] for rules in (allow, deny))
         doubts = unknown_fields(spec, SPEC_FIELDS, name)
         # A requirement restricts the rules of all policies, in the versions that still support it.
         requires = any(rule.get("fromRequires") or rule.get("toRequires") for rule in allow)
-        denies = any_of([denies, *doubts, requires and Unknown(f"fromRequires or toRequires of {name}")])
+        denies = any_of([*denials, *doubts, requires and Unknown(f"fromRequires or toRequires of {name}")])
         isolates = (spec.get("enableDefaultDeny") or {}).get(field) is not False
         isolates = isolates or self._settings.get("enable-non-default-deny-policies") == "false"
         certain: Condition = Unknown(doubts[0].reason) if doubts else True
-        steps = (
-            Step(all_of([selects, certain, denies]), "deny"),
-            Step(all_of([selects, any_of([allows, *doubts])]), "allow", f"{field}: allowed by {name}"),
-        )
-        return CompiledPolicy(name, all_of([selects, isolates and bool(allow or deny)]), steps)
+        steps = [Step(all_of([selects, certain, denies]), "deny")]
+        for number, when in enumerate([*allows, *doubts]):
+            rule = _ingress_rule(name, allow, number) if direction == "Ingress" and allow[number:] else None
+            steps.append(Step(all_of([selects, when]), "allow", f"{field}: allowed by {name}", rule=rule))
+        return CompiledPolicy(name, all_of([selects, isolates and bool(allow or deny)]), tuple(steps))
 
     def _rule(self, rule: Object, name: str, namespace: str, direction: Direction) -> Condition:
         prefix, other = "from" if direction == "Ingress" else "to", ends(direction)[1]
@@ -228,6 +231,15 @@ def _validate(obj: Object, *, has_proxy: bool) -> None:
     rules = (rule for spec in specs(obj) for field in RULE_LISTS for rule in spec.get(field) or ())
     if not has_proxy and any(entry.get("rules") for rule in rules for entry in rule.get("toPorts") or ()):
         raise ValueError("it has layer 7 rules, but enable-l7-proxy is false in cilium-config")
+
+
+def _ingress_rule(policy: str, rules: Sequence[Object], number: int) -> AllowRule:
+    name, rule = f"ingress[{number}] of {policy}", rules[number]
+    if entities := sorted(ENTITIES_WITH_PODS.intersection(rule.get("fromEntities") or ())):
+        mistake = f"admits the entity {entities[0]}, which includes every pod"
+        return AllowRule(name, f"{mistake}: replace it with the clients that connect today")
+    has_source = any(rule.get(f"from{kind}") for kind in PEERS)
+    return AllowRule(name) if has_source else without_source(name, "fromEndpoints", "toPorts" if rules[1:] else "")
 
 
 def _ports(entry: Object, name: str, direction: Direction) -> Condition:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import yaml
@@ -23,7 +23,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     negate,
 )
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
-from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all, without_source
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
@@ -147,7 +147,7 @@ class Istio(Mesh):
         self._rules = cache(self._read_rules)
 
     def conditions(self) -> Iterator[Condition]:
-        yield from (self._rules(index, "http") for index in range(len(self._policies)))
+        yield from (rule for index in range(len(self._policies)) for rule in self._rules(index, "http"))
         keys = {key for obj in (*self._policies, *self._authentications) for key in _selector(obj)}
         yield from (Comparison(Variable("target", "label", key), "exists") for key in (*keys, WAYPOINT))
 
@@ -238,13 +238,15 @@ class Istio(Mesh):
         for index in indexes:
             name, action = policy_name(self._policies[index]), _spec(self._policies[index]).get("action") or "ALLOW"
             if proxy.mode == "ambient":
-                when = self._rules(index, "ztunnel")
+                rules = self._rules(index, "ztunnel")
             else:
-                on_http, on_tcp = self._rules(index, "http"), self._rules(index, "tcp")
-                when = any_of([all_of([negate(not_http), on_http]), all_of([not_http, on_tcp])])
+                pairs = zip_longest(self._rules(index, "http"), self._rules(index, "tcp"), fillvalue=False)
+                rules = [any_of([all_of([negate(not_http), http]), all_of([not_http, tcp])]) for http, tcp in pairs]
+            when = any_of(rules)
             if action == "ALLOW":
-                some = "some requests are " if _reads_request(when) else ""
-                allowances.append(Step(when, "allow", f"{some}authorized by {name}"))
+                why = f"{'some requests are ' if _reads_request(when) else ''}authorized by {name}"
+                for number, rule in enumerate(rules):
+                    allowances.append(Step(rule, "allow", why, rule=_allow_rule(self._policies[index], number)))
             elif action == "DENY":
                 denials.append(Step(when, "deny"))
             elif proxy.mode != "ambient":
@@ -253,16 +255,17 @@ class Istio(Mesh):
             denials.append(Step(negate(WELL_FORMED), "deny"))
         return [*denials, *(allowances or [allow_all("no ALLOW policy of Istio selects the pod", default=True)])]
 
-    def _read_rules(self, index: int, kind: Filter) -> Condition:
+    def _read_rules(self, index: int, kind: Filter) -> list[Condition]:
+        """Returns the condition of each rule, or a single one for a policy that has none or is not understood."""
         obj = self._policies[index]
         name, spec = policy_name(obj), _spec(obj)
         allows = (spec.get("action") or "ALLOW") == "ALLOW"
         reader = RuleReader(name, obj["metadata"]["namespace"], allows, kind, self._settings.trust_domains)
         try:
             doubts = unknown_fields(spec, SPEC_FIELDS, name)
-            return doubts[0] if doubts else any_of(map(reader.condition, spec.get("rules") or ()))
+            return [doubts[0]] if doubts else [*map(reader.condition, spec.get("rules") or ())] or [False]
         except MALFORMED as error:
-            return Unknown(f"{name}, which is not valid ({error})")
+            return [Unknown(f"{name}, which is not valid ({error})")]
 
     def _mutual_tls(self, pod: Pod) -> tuple[Condition, Condition]:
         """Returns the ports on which mutual TLS is required, and those on which it is disabled. Of several policies at
@@ -284,6 +287,17 @@ class Istio(Mesh):
     def _has_waypoint(self, pod: Pod) -> bool:
         labels = [pod.labels, pod.namespace.labels, *map(labels_of, self._view.services(pod))]
         return any(each.get(WAYPOINT, "none") != "none" for each in labels)
+
+
+def _allow_rule(policy: Object, number: int) -> AllowRule | None:
+    name, rules = f"spec.rules[{number}] of {policy_name(policy)}", _spec(policy).get("rules")
+    if not (rules and isinstance(rules, list) and isinstance(rule := rules[number], dict)):
+        return None
+    return (
+        AllowRule(name)
+        if rule.get("from")
+        else without_source(name, "from", "to" if rules[1:] and "to" in rule else "")
+    )
 
 
 def _mode(entry: Object | None, inherited: str) -> str:

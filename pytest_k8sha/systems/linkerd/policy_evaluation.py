@@ -28,7 +28,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name
 from pytest_k8sha.rules.tenancy.network.policy import Selector
-from pytest_k8sha.rules.tenancy.network.steps import Step, allow_all
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.cluster_view import ClusterView, Object
@@ -191,7 +191,11 @@ class Linkerd(Mesh):
             doubt = Unknown(f"{name}, which is not valid")
             return Server(Selector(), (Step(doubt, "allow"), Step(doubt, "deny", name)))
         access = spec.get("accessPolicy") or "deny"
-        steps = [Step(all_of([ports, self._access(access)]), "allow", f"{name} has the accessPolicy {access}")]
+        mistake = f"is {access}, which admits every namespace: authorize the clients that connect today, then set deny"
+        rule = AllowRule(f"spec.accessPolicy of {name}", mistake)
+        steps = [
+            Step(all_of([ports, self._access(access)]), "allow", f"{name} has the accessPolicy {access}", rule=rule)
+        ]
         for obj in self._authorizations.get(server["metadata"]["namespace"], ()):
             authorize = self._server_authorization if obj["kind"] == "ServerAuthorization" else self._policy
             try:
@@ -199,7 +203,9 @@ class Linkerd(Mesh):
             except MALFORMED as error:
                 clients = Unknown(f"{policy_name(obj)}, which is not valid ({str(error).splitlines()[0]})")
             if clients is not False:
-                steps.append(Step(all_of([ports, clients]), "allow", f"authorized by {policy_name(obj)}"))
+                mistake = "requires no particular identity: require the service accounts that connect today"
+                rule = AllowRule(policy_name(obj), mistake)
+                steps.append(Step(all_of([ports, clients]), "allow", f"authorized by {rule.name}", rule=rule))
         return Server(selector, (*steps, Step(ports, "deny", name)))
 
     def _server_authorization(self, obj: Object, server: Object) -> Condition:

@@ -33,7 +33,7 @@ from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL, Di
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange, ranges
 from pytest_k8sha.rules.tenancy.network.reachability import Admission, Opening, TenantPods, Workload
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
@@ -58,6 +58,7 @@ class Access(NamedTuple):
     why: tuple[str, ...]
     admission: Admission
     declared: bool
+    rules: tuple[AllowRule, ...] = ()
 
 
 @dataclass
@@ -124,7 +125,7 @@ class AddonReachability:
                     if path not in by_path:
                         by_path[path] = self._accesses(path, path.assigned(in_namespace), source, namespace, visitors)
                     accesses, doubts = by_path[path]
-                    result.openings += [Opening(source.name, access.pods, workload, *access[1:]) for access in accesses]
+                    result.openings += [Opening(source.name, target=workload, **each._asdict()) for each in accesses]
                     if doubts:
                         result.doubts.setdefault(workload, []).extend(doubts)
         return result
@@ -182,6 +183,7 @@ class AddonReachability:
         if path.condition is False:
             return [], []
         groups: dict[tuple[tuple[str, ...], Admission, bool], dict[tuple[str, ...], list[PortRange]]] = {}
+        rules: dict[object, dict[AllowRule, None]] = {}
         doubts: dict[PortRange, list[str]] = {}
         reached: set[PortRange] = set()
         segments = _segments(path, visitors)
@@ -198,12 +200,15 @@ class AddonReachability:
                 if not declared:
                     reached.add(port)
                 steps = own_path.allowing(values, port)
-                admission = "not isolated" if all(s.default for s in steps[1:]) else self._admission(for_anybody, port)
+                admission, admitting = self._admission(for_anybody, port, steps[1:])
                 pods = tuple(names or [_new_pod(namespace, values)])
                 key = tuple(step.why for step in steps), admission, declared
+                rules.setdefault(key, {}).update(dict.fromkeys(admitting))
                 groups.setdefault(key, {}).setdefault(pods, []).append(port)
         accesses = [
-            Access(pods, tuple(ports), *key) for key, by_pods in groups.items() for pods, ports in by_pods.items()
+            Access(pods, tuple(ports), *key, tuple(rules[key]))
+            for key, by_pods in groups.items()
+            for pods, ports in by_pods.items()
         ]
         return accesses, [*dict.fromkeys(doubt for port in doubts if port not in reached for doubt in doubts[port])]
 
@@ -223,12 +228,22 @@ class AddonReachability:
         resolve = self._facts.of_new_pod(source.labels)
         yield (path.assigned(resolve), assign(visitors, resolve)), []
 
-    def _admission(self, path: Path, port: PortRange) -> Admission:
-        condition = self._condition(path._replace(egress=Stage(((not_isolated("Egress"),),))))
+    def _admission(self, path: Path, port: PortRange, allowing: Sequence[Step]) -> tuple[Admission, list[AllowRule]]:
+        """``allowing`` are the steps at the target that allow the source."""
+        if all(step.default for step in allowing):
+            return "not isolated", []
         stranger = pod_facts.of_namespace("source", STRANGER), self._facts.of_new_pod({})
-        for resolve in (*stranger, pod_facts.of_port(port.protocol, port.start)):
-            condition = assign(condition, resolve)
-        return "named" if self._answer(condition).values is None else "everybody"
+
+        def admits_stranger(condition: Condition) -> bool:
+            for resolve in (*stranger, pod_facts.of_port(port.protocol, port.start)):
+                condition = assign(condition, resolve)
+            return self._answer(condition).values is not None
+
+        steps = (step for stage in (path.ingress, *path.proxies) for step in stage.variants[0])
+        wide = [step.rule for step in steps if step.rule and step.action == "allow" and admits_stranger(step.when)]
+        if admits_stranger(self._condition(path._replace(egress=Stage(((not_isolated("Egress"),),))))):
+            return "everybody", wide
+        return "named", [step.rule for step in allowing if step.rule and step.rule not in wide]
 
 
 def _answer(condition: Condition) -> Answer:

@@ -19,7 +19,8 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     within,
 )
 from pytest_k8sha.rules.tenancy.network.evaluate import Side
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allow_all, tier
+from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, allow_all, tier, without_source
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy, Port
@@ -39,6 +40,17 @@ def not_isolated(direction: Direction) -> Step:
     return allow_all(str(Side(direction, allowed=True, isolated=False, by=())), default=True)
 
 
+def ingress_rule(policy: Policy, number: int) -> AllowRule:
+    name, rules = f"spec.ingress[{number}] of NetworkPolicy {policy}", policy.rules("Ingress")
+    if not (peers := rules[number].peers):
+        return without_source(name, "from", "ports" if rules[number].ports and rules[1:] else "")
+    if any(peer.namespace_selector and not peer.namespace_selector.particular for peer in peers):
+        mistake = "has a namespaceSelector that names no namespace, and the creator of a pod chooses its labels"
+        return AllowRule(name, f"{mistake}: select the namespaces that connect today by {NAME_LABEL}")
+    mistake = "has an ipBlock that includes the addresses of all pods"
+    return AllowRule(name, f"{mistake}: select the pods that connect today, and exclude the pod network from the block")
+
+
 @dataclass(frozen=True)
 class KubernetesPolicies:
     policies_of: Callable[[str], Sequence[Policy]]
@@ -50,17 +62,13 @@ class KubernetesPolicies:
         compiled = []
         for policy in (policy for policy in self.policies_of(namespace) if direction in policy.directions):
             selects = selected(policy.spec.pod_selector, subject)
-            rules = any_of(
-                all_of(
-                    [
-                        not rule.peers or any_of(_peer(peer, namespace, other, ip_blocks) for peer in rule.peers),
-                        not rule.ports or any_of(map(_port, rule.ports)),
-                    ]
-                )
-                for rule in policy.rules(direction)
-            )
-            step = Step(all_of([selects, rules]), "allow", f"{direction.lower()}: allowed by {policy}")
-            compiled.append(CompiledPolicy(policy.name, selects, (step,)))
+            steps, why = [], f"{direction.lower()}: allowed by {policy}"
+            for number, rule in enumerate(policy.rules(direction)):
+                peers = not rule.peers or any_of(_peer(peer, namespace, other, ip_blocks) for peer in rule.peers)
+                ports = not rule.ports or any_of(map(_port, rule.ports))
+                described = ingress_rule(policy, number) if direction == "Ingress" else None
+                steps.append(Step(all_of([selects, peers, ports]), "allow", why, rule=described))
+            compiled.append(CompiledPolicy(policy.name, selects, tuple(steps)))
         return compiled
 
     def admin_tier(self, direction: Direction, *, baseline: bool) -> Steps:
@@ -72,8 +80,10 @@ class KubernetesPolicies:
             for number, rule in enumerate(policy.spec.rules(direction) if policy.baseline is baseline else ()):
                 peers = any_of(_admin_peer(peer, other) for peer in rule.peers)
                 ports = not rule.ports or any_of(map(_admin_port, rule.ports))
-                why = f"{direction.lower()}: {rule.action} by {policy}, rule {rule.name or number}"
-                yield Step(all_of([_admin_peer(policy.spec.subject, subject), peers, ports]), ACTIONS[rule.action], why)
+                name = f"{policy}, rule {rule.name or number}"
+                when = all_of([_admin_peer(policy.spec.subject, subject), peers, ports])
+                why = f"{direction.lower()}: {rule.action} by {name}"
+                yield Step(when, ACTIONS[rule.action], why, rule=AllowRule(name))
 
     def steps(self, direction: Direction, policies: Sequence[CompiledPolicy]) -> Steps:
         """Puts additive policies between the two tiers of admin policies. Their denials take precedence."""

@@ -16,8 +16,10 @@ from typing import TYPE_CHECKING, Any, Literal
 from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Side, is_peer, is_port, selects, without_ip_blocks
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import ingress_rule
 from pytest_k8sha.rules.tenancy.network.policy_gaps import rule_requirements, with_admin_rules
 from pytest_k8sha.rules.tenancy.network.port_ranges import PROTOCOLS, PortRange, in_words, ranges
+from pytest_k8sha.rules.tenancy.network.steps import AllowRule
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import Visitor
@@ -74,6 +76,8 @@ class Opening:
     admission: Admission
     declared: bool = False
     ip_block: bool = False
+    rules: tuple[AllowRule, ...] = ()
+    """The rules of the target's end that give it its ``admission``."""
 
     @property
     def port(self) -> str:
@@ -134,6 +138,7 @@ class Reachability:
         reached: set[PortRange] = set()
         reached_by_address: set[PortRange] = set()
         groups: dict[tuple[tuple[str, ...], Admission, bool, bool], dict[str, list[PortRange]]] = {}
+        rules: dict[object, dict[AllowRule, None]] = {}
         for name, pod in self._sources(source, workload.pod):
             if pod.name == "" and reached.issuperset(segments):
                 break  # earlier pods already reach every port
@@ -149,14 +154,16 @@ class Reachability:
                     continue
                 if not declared:
                     (reached_by_address if ip_block else reached).add(port)
-                key = decision.why, self._admission(pod, workload.pod, port), declared, ip_block
+                admission, admitting = self._admission(pod, workload.pod, port)
+                key = decision.why, admission, declared, ip_block
+                rules.setdefault(key, {}).update(dict.fromkeys(admitting))
                 groups.setdefault(key, {}).setdefault(name, []).append(port)
-        for (why, admission, declared, ip_block), ports_by_pod in groups.items():
+        for key, ports_by_pod in groups.items():
             pods_by_ports: dict[tuple[PortRange, ...], list[str]] = {}
             for name, ports in ports_by_pod.items():
                 pods_by_ports.setdefault(tuple(ports), []).append(name)
             for same_ports, pods in pods_by_ports.items():
-                yield Opening(source.name, tuple(pods), workload, same_ports, why, admission, declared, ip_block)
+                yield Opening(source.name, tuple(pods), workload, same_ports, *key, tuple(rules[key]))
 
     def _sources(self, source: TenantPods, target: Pod) -> Iterator[tuple[str, Pod]]:
         """Yields the tenant's running pods, then unnamed pods that it could create: first with only the required
@@ -254,22 +261,26 @@ class Reachability:
         selector = peer.namespace_selector
         return selector is not None and any(selector.matches(namespace.labels) for namespace in source.namespaces)
 
-    def _admission(self, source: Pod, target: Pod, port: PortRange) -> Admission:
+    def _admission(self, source: Pod, target: Pod, port: PortRange) -> tuple[Admission, list[AllowRule]]:
         isolating = self._isolating(target)
         for baseline in (False,) if isolating else (False, True):
             tier = [policy for policy in self.admin if policy.baseline is baseline]
             if deciding := above.deciding_rule(tier, "Ingress", source, target, port.protocol, port.start):
                 selectors = [peer.namespace_selector for peer in deciding[0].peers if peer.holds(source)]
-                return "named" if all(selector and selector.particular for selector in selectors) else "everybody"
+                is_named = all(selector and selector.particular for selector in selectors)
+                return "named" if is_named else "everybody", [AllowRule(deciding[1].removeprefix("Allow by "))]
+        for_everybody: list[AllowRule] = []
+        named: list[AllowRule] = []
         for policy in isolating:
-            for rule in policy.rules("Ingress"):
+            for number, rule in enumerate(policy.rules("Ingress")):
                 port_matches = not rule.ports or any(
                     is_port(entry, target, port.protocol, port.start) for entry in rule.ports
                 )
                 peers = [peer for peer in rule.peers if is_peer(peer, policy.namespace, source)]
-                if port_matches and (not rule.peers or any(map(is_for_everybody, peers))):
-                    return "everybody"
-        return "named" if isolating else "not isolated"
+                if port_matches and (peers or not rule.peers):
+                    is_wide = not peers or any(map(is_for_everybody, peers))
+                    (for_everybody if is_wide else named).append(ingress_rule(policy, number))
+        return ("everybody", for_everybody) if for_everybody else ("named" if isolating else "not isolated", named)
 
 
 def _may_be(peer: Peer, target: Pod) -> bool:

@@ -8,6 +8,20 @@ from typing import Literal, NamedTuple
 from pytest_k8sha.rules.tenancy.network.conditions import Condition, all_of, any_of, negate
 
 
+class AllowRule(NamedTuple):
+    """The part of a policy that a remedy names. ``mistake`` applies if it admits every namespace, and says why."""
+
+    name: str
+    mistake: str = "matches clients in every namespace: limit it to the namespaces that connect today"
+
+
+def without_source(name: str, source: str, ports: str = "") -> AllowRule:
+    """A rule that lacks the field ``source``. ``ports`` is a field that may have been meant for another rule."""
+    mistake = f'has no "{source}", so it admits every namespace: add "{source}" with the clients that connect today'
+    hint = f' (each rule allows on its own, so "{ports}" and "{source}" belong in one rule)' if ports else ""
+    return AllowRule(name, mistake + hint)
+
+
 class Step(NamedTuple):
     """One rule of an ordered list, in which the first match decides. Without a match, the connection is denied."""
 
@@ -16,6 +30,7 @@ class Step(NamedTuple):
     why: str = ""
     default: bool = False
     """Whether it allows the connection only because no policy isolates the pod."""
+    rule: AllowRule | None = None
 
 
 Steps = tuple[Step, ...]

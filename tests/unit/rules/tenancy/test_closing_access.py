@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import random
 from copy import deepcopy
-from datetime import date
+from datetime import date, timedelta
 
 import pytest
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import load
 from pytest_k8sha.reports.exceptions import apply, rule_for
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.history.tracker import Tracker
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.rules.tenancy import access
 from pytest_k8sha.suites.tenancy import access_matrix, public_bindings
 from tests.thorough import THOROUGH
+from tests.unit.history_sample import START, night, result
 from tests.unit.network_worlds import policy
 from tests.unit.reports.test_cause_codes import data_of
 from tests.unit.reports.test_findings import model_of
@@ -227,3 +230,21 @@ def test_a_code_covers_only_its_own_values(earlier, code, is_covered):
     """One rule for every check whose code lists values."""
     before, now = ({"ABC-DEF-001": [Finding("x", Verdict.FAILED, "seen", code=text)]} for text in (earlier, code))
     assert [not findings for findings in reported(before, now)] == [is_covered] * 2
+
+
+def test_restricting_the_egress_of_one_source_is_neither_new_nor_worse(tmp_path):
+    """The finding that two sources shared splits in two."""
+    before, now = network([])[0], network([], [("bank", PORTS[1])])[0]
+    assert len(list(offenders(run_of(now)))) > len(list(offenders(run_of(before))))
+    assert reported(before, now) == ([], [])
+    assert states_in_history(tmp_path, before, now) == {("open", False)}
+
+
+def states_in_history(store, *runs):
+    """Returns the state of each open problem after these nights, and whether it appeared after the first."""
+    tracker = Tracker()
+    for day, run in enumerate(runs):
+        findings = [finding.as_dict() for finding in run["TEN-NET-015"]]
+        path = night(store, day, [result("TEN-NET-015", *findings, suite="tenancy")])
+        tracker.add(f"n{day}", START + timedelta(days=day), load([path]))
+    return {(case.state, case.new) for case in tracker.open.values()}

@@ -170,6 +170,7 @@ def test_an_administrators_policy_opens_a_closed_namespace() -> None:
     found = connections(*(policy(name, "deny", **ISOLATED) for name in ("shop", "bank")), admin=[allow])
     assert ways(found) == {("shop", "bank/ledger", "TCP 5432")}
     assert "AdminNetworkPolicy sql" in failures(found)["tenant shop → tenant bank"]
+    assert [f.remedy for f in judged(found).findings if "from AdminNetworkPolicy sql, rule 0" in f.remedy]
 
 
 def test_the_table_of_a_large_cluster_stays_short(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -230,3 +231,17 @@ def test_no_open_way_is_missed(
             assert evaluate(parsed, workload.pod, to.pod, *wire).allowed == (str(workload) in reaching)
         stranger = Pod("new", source.namespaces[0], address, new)
         assert here or not evaluate(parsed, stranger, to.pod, *wire)
+
+
+def test_a_missing_default_deny_and_a_wide_rule_are_both_reported() -> None:
+    """Each has its own remedy, and adding the default deny leaves the other finding as it was."""
+    rules = [{"from": [{"podSelector": {}}]}, {"ports": [{"port": 5432}]}]
+    wide = policy("shop", "sql", podSelector={"matchLabels": {"app": "web"}}, ingress=rules)
+    closed = policy("bank", "deny", **ISOLATED)
+    unisolated, admitted = (f for f in judged(connections(wide, closed)).findings if f.is_failed)
+    assert (unisolated.code, unisolated.targets) == ("ingress-not-isolated:every port", ("shop/worker: every port",))
+    assert (admitted.code, admitted.targets) == ("ingress-from-all-namespaces:TCP 5432", ("shop/web: TCP 5432",))
+    assert "spec.ingress[1] of NetworkPolicy shop/sql" in admitted.remedy
+    assert "spec.ingress[0]" not in admitted.remedy
+    after = judged(connections(wide, closed, policy("shop", "deny", **ISOLATED)))
+    assert [finding for finding in after.findings if finding.is_failed] == [admitted]
