@@ -14,7 +14,7 @@ from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import selects
+from pytest_k8sha.rules.tenancy.network.evaluate import lets, selects, without_blanket_rules
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
 from pytest_k8sha.rules.workloads.namespaces import is_system
@@ -23,6 +23,8 @@ from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.states import Rehearsal, State
+
+_DNS = PortRange("UDP", 53, 53)
 
 
 class _Network:
@@ -50,14 +52,20 @@ class _Network:
     def between(self, source: str, target: str) -> list[Policy]:
         return self.selecting(self.pods[source], "Egress") + self.selecting(self.pods[target], "Ingress")
 
-    def view(self, workload: str) -> object:
+    def view(self, workload: str, directions: Iterable[Direction] = DIRECTIONS) -> object:
         """All that decides the connections at this end."""
         pod = self.pods[workload]
         labels = {key: value for key, value in pod.labels.items() if not key.endswith("-hash")}
-        return (
-            replace(pod, labels=labels),
-            [self.selecting(pod, direction) for direction in DIRECTIONS],
-            self.rules.admin,
+        return replace(pod, labels=labels), [self.selecting(pod, side) for side in directions], self.rules.admin
+
+    def is_named(self, source: str, target: str, port: PortRange) -> bool:
+        """Whether a rule at either end allows the connection by naming the other end."""
+        client, server = self.pods[source], self.pods[target]
+        sides: dict[Direction, tuple[Pod, Pod]] = {"Egress": (client, server), "Ingress": (server, client)}
+        return any(
+            lets(policy, direction, peer, server, port.protocol, port.start)
+            for direction, (pod, peer) in sides.items()
+            for policy in without_blanket_rules(self.selecting(pod, direction))
         )
 
     def boundaries(self, source: str, target: str) -> Iterator[PortRange]:
@@ -86,7 +94,8 @@ class _Network:
 
 
 def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Effect]:
-    """One effect for each pair of namespaces and outcome. ``teams`` has the team of each namespace."""
+    """One effect for each pair of namespaces and outcome: first for DNS, then within a namespace, then the others.
+    ``teams`` has the team of each namespace."""
     rehearsal.require("networkpolicies.networking.k8s.io")
     for key in sorted({*map(Key.of, rehearsal.custom_resources), *rehearsal.pruning.deleted}):
         if any(
@@ -101,10 +110,16 @@ def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Effect]:
         after.pods[name] = pod.at(before.pods.setdefault(name, replace(pod, namespace=namespace)).ip)
     affected = sorted(name for name in after.pods if before.view(name) != after.view(name))
     pairs = {pair for a in affected for b in after.pods if a != b for pair in ((a, b), (b, a))}
-    groups = defaultdict(list)
+    changes = []
     for source, target in sorted(pairs):
         for effect, ports in _compare(before, after, source, target, teams):
-            groups[effect].append(f"{source} to {target} on {port_ranges.in_words(sorted(ports))}")
+            is_dns = _DNS in ports and _DNS[:2] in after.ports[target]
+            example = f"{'DNS: ' if is_dns else ''}{source} to {target} on {port_ranges.in_words(sorted(ports))}"
+            is_within = after.pods[source].namespace == after.pods[target].namespace
+            changes.append(((not is_dns, not is_within), effect, example))
+    groups = defaultdict(list)
+    for _, effect, example in sorted(changes, key=lambda change: change[0]):
+        groups[effect].append(example)
     for effect, examples in groups.items():
         rest = f", and {len(examples) - 1} more" if examples[1:] else ""
         yield effect._replace(text=f"{effect.text} ({examples[0]}{rest})")
@@ -125,16 +140,17 @@ def _compare(
     origin, destination = (pod.namespace.name for pod in ends)
     owners = _team(origin, teams), _team(destination, teams)
     subject = Subject(ObjectRef.for_namespace(destination))
-    client, server = owners if len({*owners} - {PLATFORM}) == 2 else (f"namespace {origin}", f"namespace {destination}")
+    is_foreign = len({*owners} - {PLATFORM}) == 2
+    client, server = owners if is_foreign else (f"namespace {origin}", f"namespace {destination}")
+    changed = origin if before.view(target, ["Ingress"]) == after.view(target, ["Ingress"]) else destination
 
     def failure(text: str, code: str, *, allowed: bool) -> Effect:
         names = unevaluated.names(after.rules.overruling(*ends, allowed=allowed))
         effect = harmful(subject, text, f"{code}:{origin}", unless=names and f"{names} may overrule that")
-        return effect._replace(namespace=destination)
+        return effect._replace(namespace=changed)
 
     if new - old:
         text = "a connection within it is now allowed" if origin == destination else f"{client} now reaches {server}"
-        is_foreign = len({*owners} - {PLATFORM}) == 2
         yield failure(text, "newly-reachable", allowed=True) if is_foreign else Effect(subject, text), new - old
     if not {source, target} <= before.ports.keys():
         return
@@ -144,14 +160,17 @@ def _compare(
             "a connection within it is now blocked" if origin == destination else f"{client} no longer reaches {server}"
         )
         was_admitted = bool(before.selecting(before.pods[target], "Ingress"))
+        if is_foreign:  # a rule that admits every source does not show that another team needs the connection
+            was_admitted = any(before.is_named(source, target, port) for port in lost)
         if (
-            PortRange("UDP", 53, 53) in lost
+            _DNS in lost
             or (was_admitted and not old.issuperset(ports))
             or (not new and (was_admitted or origin == destination))
         ):
             yield failure(text, "connection-lost", allowed=False), lost
         else:
-            yield unknown(subject, f"{text}; the copy cannot tell whether the connection is in use"), lost
+            effect = unknown(subject, f"{text}; the copy cannot tell whether the connection is in use")
+            yield effect._replace(namespace=changed), lost
 
 
 def _team(namespace: str, teams: Mapping[str, str]) -> str:

@@ -251,3 +251,36 @@ def test_recreation_fails_if_it_loses_pods_or_addresses(kind, fails):
 def test_a_changed_policy_of_a_network_plugin_is_inconclusive():
     changed = {**obj("p", "CiliumNetworkPolicy"), "apiVersion": "cilium.io/v2"}
     assert verdicts(connections, state(), state(), {}, custom_resources=[changed]) == ["inconclusive"]
+
+
+def network_effects(before, after):
+    """Returns the effects of replacing policies, each given with its namespace, between the pods of three teams."""
+    names = {"logs": ["cache"], "shop": ["api", "db"], "zone": ["dns"]}
+    dns = {"ports": [{"containerPort": 53, "protocol": "UDP"}]}
+    pods = [pod(name, space, dns if name == "dns" else (), app=name) for space in names for name in names[space]]
+    states = []
+    for specs in (before, after):
+        objects = {"pods": pods, "namespaces": [obj(name, "Namespace", "", labels={"name": name}) for name in names]}
+        manifests = [obj("p", "NetworkPolicy", namespace, spec) for namespace, spec in specs]
+        rules = Rules([policy.of({**manifest, "apiVersion": policy.API_VERSION}) for manifest in manifests])
+        states.append(State(ClusterSnapshot("x", "v1.34.0", "", objects, {}), rules))
+    effects = connections.effects(Rehearsal(*states, pruning.Pruning("", [], [])), {name: name for name in names})
+    return [(str(e.subject), str(e.verdict), e.namespace) for e in effects if e.subject.startswith("Namespace")]
+
+
+@pytest.mark.parametrize(
+    ("peers", "verdict"), [([], "inconclusive"), ([{"namespaceSelector": {"matchLabels": {"name": "shop"}}}], "failed")]
+)
+def test_lost_connections_are_ordered_by_consequence_and_belong_to_the_changed_namespace(peers, verdict):
+    """DNS, the namespace itself, then another team, whose rule shows a need only if it names the client."""
+    cache = "logs", {"podSelector": {}, "ingress": [{"from": peers, "ports": [{"port": 80}]}]}
+    assert network_effects([cache], [cache, ("shop", {"podSelector": {}, "policyTypes": ["Egress"]})]) == [
+        ("Namespace zone", "failed", "shop"),
+        ("Namespace shop", "failed", "shop"),
+        ("Namespace logs", verdict, "shop"),
+    ]
+
+
+def test_a_changed_ingress_rule_belongs_to_the_destination():
+    effects = network_effects([], [("logs", {"podSelector": {}})])
+    assert {(subject, namespace) for subject, _, namespace in effects} == {("Namespace logs", "logs")}
