@@ -80,6 +80,13 @@ def holder(claim: Claim) -> str:
     return _access(claim.name, claim.code).holder
 
 
+@lru_cache(maxsize=8192)
+def reads_secrets(name: str, code: str) -> bool:
+    """Whether a finding reports the permission to read any Secret."""
+    granted, verbs = _access(name, code).permissions, ("get", "list", "watch")
+    return any(each.includes(_Permission(verb, "secrets", name=each.name)) for each in granted for verb in verbs)
+
+
 def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -> list[Claim]:
     """Returns the ``earlier`` claims that together cover ``claim``; an empty list if it has anything that they lack.
     ``current`` are the findings of the same run as ``claim``. All have the same check, cluster and `holder`."""

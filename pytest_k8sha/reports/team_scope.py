@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef, Verdict
-from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports import exposure, legacy_findings
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.legacy_findings import NAME
 from pytest_k8sha.reports.model import Finding, Result, Selection
@@ -121,6 +121,8 @@ class Scope:
             if relation in {Relation.OWN, Relation.SHARED}:
                 kept.append(self._masked(finding, result.suite))
         hidden = [*groups[Relation.OTHER], *groups[Relation.UNKNOWN]]
+        if result.check == exposure.CHECK:
+            kept += exposure.findings(groups[Relation.OTHER], self.own_namespaces, self.owners)
         narrowed = replace(
             result,
             findings=tuple(kept),

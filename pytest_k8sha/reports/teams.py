@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
+from pytest_k8sha.reports import exposure
 from pytest_k8sha.reports.model import ClusterView, Finding, ReportModel, Result, RunView, Selection
 from pytest_k8sha.reports.owners import TEAMS_FACT, Owners, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
@@ -131,6 +132,8 @@ def may_hide(model: ReportModel, check: str, cluster: str, subject: str) -> bool
     results = [result for result in model.results if (result.name, result.cluster) == (check, cluster)]
     if any(result.left_out for result in results):
         return True
+    if check == exposure.CHECK and subject.startswith("Namespace "):  # only a filtered report has such a finding
+        return any(result.verdict is Verdict.FAILED for result in results)
     selections = {result.selection for result in results} or {model.selection}
     if not all(selections):
         return False

@@ -79,6 +79,11 @@ def anonymous(cluster: Cluster) -> Persona:
     "own namespace shows it.",
     remedy="Bind roles inside the tenant's own namespaces and to its own groups only; no ClusterRoleBinding for "
     "tenants.",
+    causes=[
+        Cause("excess-permissions"),
+        # A filtered report has this in place of the bindings of other teams: see reports/exposure.
+        Cause("secrets-exposed", "exposed", "Another team can read the Secrets of {object}", code="secrets-readable"),
+    ],
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account of a tenant in each namespace of the other tenants."""

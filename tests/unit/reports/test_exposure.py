@@ -1,0 +1,79 @@
+"""A team learns that others can read its Secrets, but not who they are."""
+
+from __future__ import annotations
+
+import json
+from datetime import date
+
+import pytest
+
+from pytest_k8sha import reports
+from pytest_k8sha.reports import exports, threshold
+from pytest_k8sha.reports.exceptions import apply, rule_for
+from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.html import render
+from pytest_k8sha.reports.problems import problems
+from pytest_k8sha.reports.teams import select
+from tests.unit.reports.test_model import result
+from tests.unit.reports.test_teams import model_of
+from tests.unit.rules.tenancy.rbac_world import TEAMS, World
+from tests.unit.rules.tenancy.test_closing_access import role, seeded
+from tests.unit.rules.tenancy.test_public_bindings import binding
+
+OWNERS = {name: name for name in TEAMS}
+
+
+def findings_of(*objects):
+    """Returns the stored findings of the check for these RBAC objects."""
+    return [finding.as_dict() for finding in World([*objects], seeded(0)).findings()["TEN-ACC-001"]]
+
+
+def run(findings, teams=OWNERS):
+    return model_of(result("failed", "TEN-ACC-001", findings=findings, suite="tenancy", unfinished=""), teams=teams)
+
+
+def lab_may(verb="list", resource="secrets", namespace=""):
+    return findings_of(role("peek", [verb], [resource]), binding("User ann-of-lab", "peek", namespace))
+
+
+def causes(model):
+    return [(problem.cause, problem.object, problem.team) for problem in problems(model)]
+
+
+def owned_by_lab(findings):
+    """As for a service account, whose namespace decides who must remove a ClusterRoleBinding."""
+    return [finding | {"namespace": "lab"} if finding["verdict"] == "failed" else finding for finding in findings]
+
+
+@pytest.mark.parametrize("selection", [{"teams": ["shop"]}, {"namespaces": ["shop"]}])
+def test_a_team_is_told_that_its_secrets_can_be_read_but_not_by_whom(selection):
+    filtered = select(run(owned_by_lab(lab_may())), **selection)
+    assert causes(filtered) == [("secrets-exposed", "Namespace shop", "shop")]
+    assert threshold.reasons(filtered, "any")
+    for text in (json.dumps(reports.as_json(filtered)), json.dumps(exports.as_sarif(filtered)), render(filtered)):
+        assert not [name for name in ("ann-of-lab", "peek", "in lab") if name in text]
+    assert causes(select(filtered, **selection)) == causes(filtered)
+
+
+def test_the_unfiltered_report_and_the_responsible_team_have_only_the_binding():
+    model = run(owned_by_lab(lab_may()))
+    for report in (model, select(model, ["lab"])):
+        assert [cause for cause, _, _ in causes(report)] == ["excess-permissions"]
+
+
+def test_other_access_is_not_reported_as_access_to_secrets():
+    """Another resource, a write, a binding in a third namespace, and an account of the same team."""
+    for findings in (owned_by_lab(lab_may(resource="configmaps")), owned_by_lab(lab_may("delete"))):
+        assert causes(select(run(findings), ["shop"])) == []
+    for team in ("shop", "lab"):
+        assert "secrets-exposed" not in str(causes(select(run(lab_may(namespace="bank")), [team])))
+    assert causes(select(run(owned_by_lab(lab_may()), OWNERS | {"lab": "shop"}), namespaces=["shop"])) == []
+
+
+def test_the_team_can_accept_it_and_the_unfiltered_report_keeps_that_exception():
+    model = run(owned_by_lab(lab_may()))
+    filtered = select(model, ["shop"])
+    rules = [rule_for(o, filtered, until=date(2099, 1, 1), reason="known", owner="shop") for o in offenders(filtered)]
+    assert len(apply(filtered, rules).accepted) == 1
+    unfiltered = apply(model, rules)
+    assert (unfiltered.accepted, unfiltered.unused) == ([], [])
