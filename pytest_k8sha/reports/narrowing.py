@@ -195,7 +195,10 @@ def _by_connections(claim: Claim, earlier: Sequence[Claim]) -> list[Claim]:
                     yield target, protocol, int(start), int(end or start)
 
     kinds = _INGRESS[: _INGRESS.index(claim.code.partition(":")[0]) + 1]
-    broader = [old for old in earlier if old.code.startswith(kinds) or (kinds[1:] and ALL_NAMESPACES in old.targets)]
+    if not any(old.code.startswith(kinds) or (kinds[1:] and ALL_NAMESPACES in old.targets) for old in earlier):
+        return []
+    workloads = {"*", *(target for target, *_ in ranges(claim))}
+    broader = [old for old in earlier if any(target in workloads for target, *_ in ranges(old))]
     open_before = sorted((entry for old in broader for entry in ranges(old)), key=lambda entry: entry[2])
     for target, protocol, start, end in ranges(claim):
         first_unknown = start

@@ -118,8 +118,7 @@ def _judge_target(
     unused: dict[str, str],
     isolation: Callable[[str], Isolation | None],
 ) -> None:
-    """Source tenants with the same access, for the same reason, share a finding. Pods that no policy isolates and
-    rules that admit too much are separate findings, because each needs its own remedy."""
+    """Source tenants with the same access, for the same reason, share a finding. Each reason has its own remedy."""
     judge = about(judge, ObjectRef.for_name(target.name, "Tenant"))
     sources = {tenant.name: tenant for tenant in connections.tenants}
     groups: dict[tuple[object, ...], dict[str, list[Opening]]] = {}
@@ -128,8 +127,8 @@ def _judge_target(
     for source, source_openings in openings.items():
         doubts = [(o, connections.doubts(sources[source], o)) for o in source_openings if not o.declared]
         if certain := [opening for opening, reasons in doubts if not reasons]:
-            for is_isolated in (False, True):
-                if part := [o for o in certain if (o.admission != "not isolated") is is_isolated]:
+            for admission in REMEDIES:
+                if part := [opening for opening in certain if opening.admission == admission]:
                     key = tuple(dict.fromkeys((str(o.target), o.port, o.why[-1], o.admission) for o in part))
                     groups.setdefault(key, {})[source] = part
         elif doubts:
@@ -144,8 +143,8 @@ def _judge_target(
         names, undeclared = [*by_source], next(iter(by_source.values()))
         spaces = {opening.target.pod.namespace.name: None for opening in undeclared}
         hints = [f"{policy}: {reason}" for policy, reason in unused.items() if policy.split("/")[0] in spaces]
-        admission = min((opening.admission for opening in undeclared), key=[*REMEDIES].index)
-        remedy = _remedy([opening for part in by_source.values() for opening in part], ", ".join(spaces))
+        admission = undeclared[0].admission
+        remedy = _remedy(admission, (opening for part in by_source.values() for opening in part), ", ".join(spaces))
         if hints and admission == "not isolated":
             remedy = f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
         code = f"{CODES[admission]}:{','.join(sorted({opening.port for opening in undeclared}))}"
@@ -169,15 +168,11 @@ def _judge_target(
         judge.ok(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
 
 
-def _remedy(openings: Sequence[Opening], spaces: str) -> str:
-    remedies: list[str] = []
-    for admission, remedy in REMEDIES.items():
-        if matching := [opening for opening in openings if opening.admission == admission]:
-            rules = [*dict.fromkeys(rule for opening in matching for rule in opening.rules)]
-            mistakes = [f"{rule.name} {rule.mistake}" for rule in rules if admission == "everybody"]
-            names = listed([rule.name for rule in rules], SHOWN) if rules else "the rule"
-            remedies += mistakes or [remedy.format(space=spaces, rules=names)]
-    return "; also ".join(remedies)
+def _remedy(admission: Admission, openings: Iterable[Opening], spaces: str) -> str:
+    rules = dict.fromkeys(rule for opening in openings for rule in opening.rules)
+    if rules and admission == "everybody":
+        return "; also ".join(f"{rule.name} {rule.mistake}" for rule in rules)
+    return REMEDIES[admission].format(space=spaces, rules=", ".join(rule.name for rule in rules) or "the rule")
 
 
 def _admits_all_namespaces(reachability: Reachability, spaces: Iterable[str]) -> bool:

@@ -43,12 +43,12 @@ def not_isolated(direction: Direction) -> Step:
 def ingress_rule(policy: Policy, number: int) -> AllowRule:
     name, rules = f"spec.ingress[{number}] of NetworkPolicy {policy}", policy.rules("Ingress")
     if not (peers := rules[number].peers):
-        return without_source(name, "from", "ports" if rules[number].ports and rules[1:] else "")
+        return without_source(name, "from", "ports" if rules[number].ports and len(rules) > 1 else "")
     if any(peer.namespace_selector and not peer.namespace_selector.particular for peer in peers):
         mistake = "has a namespaceSelector that names no namespace, and the creator of a pod chooses its labels"
         return AllowRule(name, f"{mistake}: select the namespaces that connect today by {NAME_LABEL}")
     mistake = "has an ipBlock that includes the addresses of all pods"
-    return AllowRule(name, f"{mistake}: select the pods that connect today, and exclude the pod network from the block")
+    return AllowRule(name, f"{mistake}: select the pods that connect today, and exclude the pod network")
 
 
 @dataclass(frozen=True)

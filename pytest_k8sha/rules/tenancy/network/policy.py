@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -225,7 +225,7 @@ class Policy(BaseModel):
     namespace: str
     spec: Spec
 
-    def rules(self, direction: Direction) -> list[IngressRule] | list[EgressRule]:
+    def rules(self, direction: Direction) -> Sequence[Rule]:
         return (self.spec.ingress if direction == "Ingress" else self.spec.egress) or []
 
     @property
