@@ -163,7 +163,8 @@ def _silence_remedy(record: LossRecord) -> str:
             "broken",
             "The monitoring of {object} has rules that can never fire",
             object="cluster",
-        )
+        ),
+        Cause("alert-rules-not-loaded", "broken", "No server has loaded all rules of {object}", code="rule-not-loaded"),
     ],
 )
 def check_rules(monitoring: Monitoring, judge: Judge) -> None:

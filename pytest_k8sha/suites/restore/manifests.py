@@ -267,7 +267,9 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
     why="An object that is not in the backup does not come back, and its absence goes unnoticed until then.",
     remedy="Have the backup read every kind in every namespace.",
     controls=BACKUP,
-    causes=[Cause("manifest-backup-incomplete")],
+    causes=[
+        Cause("not-in-manifest-backup", "loss", "The manifest backup of {object} is incomplete", object="namespace")
+    ],
 )
 def check_complete(manifest_backup: BackupInspection, judge: Judge) -> None:
     complete(judge, manifest_backup)

@@ -109,14 +109,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     remedy="Correct the annotation as the finding describes.",
     controls=REDUNDANCY,
     requires=REQUIRES,
-    causes=[
-        Cause(
-            "cilium-mesh-not-shared",
-            "loss",
-            "The global Services of {object} cannot fail over to another cluster",
-            object="cluster",
-        )
-    ],
+    causes=[Cause("cilium-mesh-not-shared", "loss", "{object} cannot fail over within the Cilium mesh")],
 )
 def check_global_services(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"Service"}, settings.CONFIG_MAP)

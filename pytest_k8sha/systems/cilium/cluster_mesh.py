@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.extension import FieldPath, Finding, ObjectRef, annotations_of, lint_rule, redact_text, value_at
 from pytest_k8sha.rules.lint.network_addons import NOT_SHARED, certainty
 from pytest_k8sha.rules.workloads.objects import subject
@@ -94,7 +95,7 @@ def member_of(read: Reader) -> Member | None:
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     """``cluster`` is the name of ``other`` in the run."""
-    name = ObjectRef.for_name(f"identity, compared with cluster {cluster}")
+    name = Subject(f"identity, compared with cluster {cluster}", ObjectRef.for_name(cluster, "Cluster"))
     remedy = "rebuild one cluster, or change it and restart all its pods"
     for attribute, code, is_equal in (
         ("ID", "same-id", local.id == other.id),

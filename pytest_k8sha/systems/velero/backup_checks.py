@@ -48,9 +48,10 @@ SCHEDULE = "velero.io/schedule-name"
         Cause(
             "velero-backup-incomplete",
             "loss",
-            "The Velero backup of {object} lacks objects or volume data",
-            object="cluster",
-        )
+            "The Velero backup lacks objects or volume data of {object}",
+            object="namespace",
+        ),
+        Cause("velero-backup-unusable", code="unreadable-backup"),
     ],
 )
 def check_complete(cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
